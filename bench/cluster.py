@@ -30,7 +30,7 @@ from aiohttp import ClientSession
 
 from bench import tables, wrk
 from bench.store import disk
-from tests.cluster.chaos.fleet import Fleet, Refused, Silent, fleet
+from tests.cluster.chaos.fleet import Fleet, NoResponse, Refused, fleet
 from tests.support.members import MemberNode, Members, start
 from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
@@ -57,14 +57,14 @@ async def writes() -> Rows:
                     names.append(next(one for one in members.names if one != names[0]))
                 for name, role in zip(names, ("leader", "follower"), strict=False):
                     for writers in (1, 16, 128):
-                        took = await members.ask(
+                        took = await members.send_request(
                             name, "load", writers, SECONDS, VALUE_BYTES, seconds=60
                         )
                         yield (
                             f"{count} members, {writers} writers at the {role}",
                             f"{len(took) / SECONDS:,.0f} a second, {spread(took)}",
                         )
-                found = await members.ask(names[0], "reads", 2.0, seconds=60)
+                found = await members.send_request(names[0], "reads", 2.0, seconds=60)
                 yield (
                     f"{count} members, reads a second at one, and behind a barrier each",
                     f"{found['plain']:,.0f}, {found['barrier']:,.0f}",
@@ -85,7 +85,7 @@ async def failover(times: int) -> Rows:
                 await until_done(members, other, "fill", "f", str(number), 100)
                 took.append(time.monotonic() - began)
                 members.start(name)
-                await members.alike()
+                await members.wait_until_converged()
     found = f"{spread(took)}, slowest {max(took) * 1000:.0f} ms"
     yield "leader killed, until the next acknowledged write", found
 
@@ -98,27 +98,30 @@ async def snapshot() -> Rows:
             late = next(one for one in members.names if one != leader)
             members.kill(late)
             for number in range(SNAPSHOT_BYTES // FILL_BYTES):
-                await members.ask(leader, "fill", "big", str(number), FILL_BYTES, seconds=60)
-            await members.ask(leader, "snapshot", seconds=120)
-            await members.ask(leader, "fill", "big", "last", 100)
-            term = (await members.ask(leader, "status"))["term"]
+                await members.send_request(
+                    leader, "fill", "big", str(number), FILL_BYTES, seconds=60
+                )
+            await members.send_request(leader, "snapshot", seconds=120)
+            await members.send_request(leader, "fill", "big", "last", 100)
+            term = (await members.send_request(leader, "status"))["term"]
             loading = asyncio.create_task(
-                members.ask(leader, "load", 8, 10.0, VALUE_BYTES, seconds=60)
+                members.send_request(leader, "load", 8, 10.0, VALUE_BYTES, seconds=60)
             )
             members.start(late)
             began = time.monotonic()
             while True:
-                with suppress(Silent, Refused):
-                    status = await members.ask(late, "status", seconds=2.0)
+                with suppress(NoResponse, Refused):
+                    status = await members.send_request(late, "status", seconds=2.0)
                     if status["quorum"] and any(
-                        title == "last" for title, _ in await members.ask(late, "tail", "big")
+                        title == "last"
+                        for title, _ in await members.send_request(late, "tail", "big")
                     ):
                         break
                 await asyncio.sleep(0.05)
             caught_up = time.monotonic() - began
             took = await loading
-            memory = await members.ask(late, "memory")
-            after = (await members.ask(leader, "status"))["term"]
+            memory = await members.send_request(late, "memory")
+            after = (await members.send_request(leader, "status"))["term"]
             yield (
                 f"{SNAPSHOT_BYTES >> 20} MB to an empty member, under writes",
                 f"{caught_up:.1f} s, {memory['RssAnon'] >> 20} MB of memory, "
@@ -199,8 +202,8 @@ def hubs(root: Path, count: int) -> Members:
 
 async def until_done(members: Fleet, name: str, *question: Any) -> Any:
     while True:
-        with suppress(Silent, Refused):
-            return await members.ask(name, *question)
+        with suppress(NoResponse, Refused):
+            return await members.send_request(name, *question)
         await asyncio.sleep(0.005)
 
 

@@ -57,7 +57,7 @@ async def weight(hub: hubs.TestHub, path: str) -> int:
     return size
 
 
-def _text(answer: hubs.Answer) -> str:
+def _text(answer: hubs.Response) -> str:
     body = answer.body
     return (gzip.decompress(body) if body[:2] == b"\x1f\x8b" else body).decode()
 

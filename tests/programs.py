@@ -49,10 +49,10 @@ def require(program: str) -> None:
 def not_installed(what: str) -> None:
     """Skip or fail, and name the command that installs the programs."""
     tier = "" if what in DEFAULT_TIER else "--release "
-    cannot(f"{what} is not installed (see ./scripts/test.sh {tier}--install)")
+    skip_or_fail(f"{what} is not installed (see ./scripts/test.sh {tier}--install)")
 
 
-def cannot(reason: str) -> None:
+def skip_or_fail(reason: str) -> None:
     """What a test needs is not here: skip, or fail in CI, where it has to be."""
     if os.environ.get("CI") == "true":
         pytest.fail(f"{reason}, and CI has to run this")

@@ -35,10 +35,10 @@ async def apply_configuration(site: Site) -> None:
     assert site.count(s.Membership, CONFIGURED) == before + len(members)
     key = {"name": "configuration", "user": ADMIN, "permissions": [{"domain": "hub"}]}
     secret = (await site.operator("POST", "/keys", key))["secret"]
-    kept = dict(list(members.items())[len(members) // 4 :])
-    pruned = json.dumps({"organizations": {CONFIGURED: {"members": kept}}}).encode()
+    retained = dict(list(members.items())[len(members) // 4 :])
+    pruned = json.dumps({"organizations": {CONFIGURED: {"members": retained}}}).encode()
     await site.api("PUT", "/admin/configuration?prune=true", pruned, key=secret)
-    assert site.count(s.Membership, CONFIGURED) == before + len(kept)
+    assert site.count(s.Membership, CONFIGURED) == before + len(retained)
 
 
 async def import_advisories(site: Site) -> None:

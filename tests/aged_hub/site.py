@@ -18,7 +18,7 @@ from hexhub.local import control_socket
 from tests.aged_hub.nodes import PATIENCE_S, Node, eventually
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli import commands
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.mail.servers import Mailbox
 from tests.support import aged_hub as aged
 from tests.support.issuer import TestIssuer
@@ -80,11 +80,11 @@ class Site:
         ledger = self.node.ledger
         ledger.served.clear()
         result = await request
-        answer = result.answer if isinstance(result, Page) else result
+        response = result.answer if isinstance(result, Page) else result
         (served,) = ledger.served
-        shown = f"{served.route}: {answer.status} {answer.headers.get('Location', '')}"
-        shown += f" {_summary(answer)}"
-        assert answer.status == status if status else answer.status < 400, shown
+        shown = f"{served.route}: {response.status} {response.headers.get('Location', '')}"
+        shown += f" {_summary(response)}"
+        assert response.status == status if status else response.status < 400, shown
         assert served.transactions or not writes, f"nothing was written by {shown}"
         ledger.covered.add(served.route)
         return result
@@ -94,10 +94,10 @@ class Site:
         # A former member needs `init`, and serves no clients until then.
         statuses = (503,) if path.endswith("/cluster/init") else (401, 403)
         for key in (None, aged.secret_of(aged.BUSY), *keys):
-            answer = await Person(self.hub, None, key).request(method, path, json=value)
-            shown = f"{method} {path}: {answer.status} {_summary(answer)}"
-            assert answer.status in statuses, shown
-            assert answer.value.keys() == {"status", "message"}, shown
+            response = await Person(self.hub, None, key).request(method, path, json=value)
+            shown = f"{method} {path}: {response.status} {_summary(response)}"
+            assert response.status in statuses, shown
+            assert response.value.keys() == {"status", "message"}, shown
 
     async def api(
         self,
@@ -116,7 +116,7 @@ class Site:
         )
         return (await self.checked(request, **expected)).value
 
-    async def socket(self, method: str, path: str, value: object = None) -> Answer:
+    async def socket(self, method: str, path: str, value: object = None) -> Response:
         """Send an unchecked request to the control socket."""
         body = {"data": value} if isinstance(value, bytes) else {"json": value}
         with control_socket.short_path(self.node.folder / "data") as path_of_socket:
@@ -125,15 +125,15 @@ class Site:
                 ClientSession(connector=connector, timeout=timeout) as session,
                 session.request(method, f"http://node{path}", **body) as response,
             ):
-                return Answer(response.status, response.headers.copy(), await response.read())
+                return Response(response.status, response.headers.copy(), await response.read())
 
     async def operator(self, method: str, path: str, value: object = None, **expected: Any) -> Any:
         if path.startswith(NODE_OPERATIONS):
             without_admin_permission = aged.secret_of(aged.ADMIN)
             await self.assert_refused(method, f"/api/admin{path}", value, without_admin_permission)
-        answer = await self.checked(self.socket(method, path, value), **expected)
-        is_json = answer.headers.get("Content-Type", "").startswith("application/json")
-        return json.loads(answer.body) if is_json else answer.body
+        response = await self.checked(self.socket(method, path, value), **expected)
+        is_json = response.headers.get("Content-Type", "").startswith("application/json")
+        return json.loads(response.body) if is_json else response.body
 
     async def command(self, *arguments: str) -> str:
         """Run a `hexhub` command that changes data, and return its output."""
@@ -244,9 +244,9 @@ class Site:
         assert not failed, failed
 
 
-def _summary(answer: Answer) -> str:
+def _summary(response: Response) -> str:
     """The start of a body, or the error messages of a page."""
-    text = answer.body.decode(errors="replace")
-    if answer.headers.get("Content-Type", "").startswith("text/html"):
+    text = response.body.decode(errors="replace")
+    if response.headers.get("Content-Type", "").startswith("text/html"):
         return " ".join(re.findall(r'(?:role="alert"|class="[^"]*error[^"]*")[^>]*>([^<]+)', text))
     return text[:400]

@@ -47,6 +47,6 @@ async def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
     monkeypatch.setattr(store, "VISIBILITY_SECONDS", SECONDS)
     monkeypatch.setattr(connection_manager, "PASSIVE_WAIT_SECONDS", 0.1)  # nobody is far away
     monkeypatch.setattr(membership, "RETRY_SECONDS", 0.05)
-    made = Members(tmp_path)
-    yield made
-    await made.close()
+    instance = Members(tmp_path)
+    yield instance
+    await instance.close()

@@ -72,7 +72,7 @@ class Members:
         await asyncio.gather(*(node.close() for node in self.nodes.values()))
 
 
-class Seen:
+class FakeDiscovery:
     """A discovery that finds whoever is put in."""
 
     def __init__(self, *nodes: Node) -> None:

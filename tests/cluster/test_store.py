@@ -25,7 +25,7 @@ from cluster.table import pack
 from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note, increment, put, schema
 
-Answer = Callable[[Applied | None, bool], None]
+ResultCallback = Callable[[Applied | None, bool], None]
 
 
 class Link:
@@ -41,68 +41,68 @@ class Link:
         self.sent: list[bytes] = []
         node.store.attach(self)
 
-    def read(self, answer: Callable[[int | None], None]) -> None:
-        self.real.read(answer)
+    def read(self, response: Callable[[int | None], None]) -> None:
+        self.real.read(response)
 
-    def settle(self, index: int, answer: Callable[[int | None], None]) -> None:
-        self.real.settle(index, answer)
+    def settle(self, index: int, response: Callable[[int | None], None]) -> None:
+        self.real.settle(index, response)
 
-    def propose(self, entry: bytes, answer: Answer) -> None:
+    def propose(self, entry: bytes, callback: ResultCallback) -> None:
         self.sent.append(entry)
-        self.pass_on(entry, answer)
+        self.forward(entry, callback)
 
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
-        self.real.propose(entry, answer)
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
+        self.real.propose(entry, callback)
 
 
-class LosesTheFirstAnswer(Link):
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
+class LosesFirstResponse(Link):
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
         def lost(done: Applied | None, certain: bool) -> None:
-            answer(None, False)
+            callback(None, False)
 
-        self.real.propose(entry, lost if len(self.sent) == 1 else answer)
+        self.real.propose(entry, lost if len(self.sent) == 1 else callback)
 
 
-class AnswersForAnother(Link):
+class MisroutesResponse(Link):
     """What a member may hear when it restarted: the outcome of a request it did not make (C12)."""
 
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
         if len(self.sent) == 1:
-            answer(Applied(9, ((os.urandom(16), Outcome.COMMITTED),), ()), False)
+            callback(Applied(9, ((os.urandom(16), Outcome.COMMITTED),), ()), False)
         else:
-            self.real.propose(entry, answer)
+            self.real.propose(entry, callback)
 
 
 class NeverLeads(Link):
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
-        answer(None, True)
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
+        callback(None, True)
 
 
-class NeverAnswers(Link):
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
+class NeverResponds(Link):
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
         pass
 
 
 class AlwaysFirst(Link):
     """Changes the counter before every proposal."""
 
-    def pass_on(self, entry: bytes, answer: Answer) -> None:
+    def forward(self, entry: bytes, callback: ResultCallback) -> None:
         value = schema.of(Counter).encode(Counter(name="c", value=len(self.sent)))
         key = b"counters\x00" + pack(("c",))
         word = log_entries.Commit((), (), (log_entries.Write(key, value),))
         other = log_entries.encode(log_entries.Proposal(os.urandom(16), word))
         self.real.propose(log_entries.join([other]), lambda done, certain: None)
-        self.real.propose(entry, answer)
+        self.real.propose(entry, callback)
 
 
 @pytest.fixture
-def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
+def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store_module, "DEADLINE_SECONDS", 0.4)
     monkeypatch.setattr(store_module, "ATTEMPT_SECONDS", 0.1)
 
 
 async def test_a_write_whose_response_was_lost_is_sent_again_and_applied_once(node: Node) -> None:
-    link = LosesTheFirstAnswer(node)
+    link = LosesFirstResponse(node)
     assert await node.store.transact(increment, "c") == 1
     assert len(link.sent) == 2
     assert link.sent[0] == link.sent[1]
@@ -111,7 +111,7 @@ async def test_a_write_whose_response_was_lost_is_sent_again_and_applied_once(no
 
 
 async def test_a_response_to_another_request_does_not_acknowledge_a_write(node: Node) -> None:
-    link = AnswersForAnother(node)
+    link = MisroutesResponse(node)
     await node.store.transact(put, Note(shelf="a", title="t"))
     assert len(link.sent) == 2
     with node.store.view() as view:
@@ -134,36 +134,36 @@ async def test_a_proposal_is_applied_once_across_a_restart(open_node: OpenNode) 
         assert view.get(Counter, "c") == Counter(name="c", value=1)
 
 
-@pytest.mark.usefixtures("hurry")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_a_write_without_a_leader_raises_no_leader(node: Node) -> None:
     NeverLeads(node)
     with pytest.raises(NoLeader):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("hurry")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_a_write_without_a_response_raises_outcome_unknown(node: Node) -> None:
-    NeverAnswers(node)
+    NeverResponds(node)
     with pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("hurry")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_a_full_disk_after_an_unanswered_attempt_raises_outcome_unknown(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    NeverAnswers(node)
+    NeverResponds(node)
     rooms = iter([True])
     monkeypatch.setattr(node.store, "_room", lambda: next(rooms, False))
     with pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("hurry")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown(node: Node) -> None:
     link = Link(node)
     link.cut_off = True
-    link.pass_on = lambda entry, answer: answer(None, len(link.sent) > 1)
+    link.forward = lambda entry, callback: callback(None, len(link.sent) > 1)
     with pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
     assert len(link.sent) > 1
@@ -173,8 +173,8 @@ async def test_a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown(
 async def test_a_refused_write_is_retried_unless_the_member_is_partitioned(node, cut_off) -> None:
     link = Link(node)
     link.cut_off = cut_off
-    link.pass_on = lambda entry, answer: (
-        answer(None, True) if len(link.sent) == 1 else link.real.propose(entry, answer)
+    link.forward = lambda entry, callback: (
+        callback(None, True) if len(link.sent) == 1 else link.real.propose(entry, callback)
     )
     with pytest.raises(NoLeader) if cut_off else nullcontext():
         await node.store.transact(put, Note(shelf="a", title="t"))
@@ -182,7 +182,7 @@ async def test_a_refused_write_is_retried_unless_the_member_is_partitioned(node,
 
 async def test_a_write_that_the_state_machine_refuses_is_not_retried(node: Node) -> None:
     link = Link(node)
-    link.pass_on = lambda entry, answer: answer(
+    link.forward = lambda entry, callback: callback(
         Applied(9, ((log_entries.decode(entry)[0].id, Outcome.REFUSED),), ()), True
     )
     with pytest.raises(KeyInvalid):
@@ -209,12 +209,12 @@ async def test_a_write_returns_only_when_the_other_voters_have_applied_it(
     ("ready", "sole_voter", "cut_off"),
     [(False, True, False), (True, False, False), (True, False, True)],
 )
-@pytest.mark.usefixtures("hurry")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_a_barrier_fails_without_a_confirmed_read(node, ready, sole_voter, cut_off) -> None:
     link = Link(node)
     link.ready, link.sole_voter, link.cut_off = ready, sole_voter, cut_off
     if not sole_voter and not cut_off:
-        link.read = lambda answer: answer(None)
+        link.read = lambda response: response(None)
     with pytest.raises(NoLeader):
         await node.store.barrier()
     link.sole_voter, link.cut_off, link.read = False, False, link.real.read

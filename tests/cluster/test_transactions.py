@@ -242,13 +242,13 @@ async def test_subscribers_are_notified_before_the_write_returns(node: Node) -> 
 async def test_an_immediate_subscriber_runs_first_on_the_apply_thread(node: Node) -> None:
     order: list[tuple[str, bool]] = []
 
-    def told(word: str) -> None:
+    def record_call(word: str) -> None:
         order.append((word, threading.current_thread() is threading.main_thread()))
         if word == "at once":
             node.store.post(node.store.notify_subscribers)  # hearing early tells nobody twice
 
-    node.store.subscribe(lambda change: told("then"))
-    node.store.subscribe(lambda change: told("at once"), at_once=True)
+    node.store.subscribe(lambda change: record_call("then"))
+    node.store.subscribe(lambda change: record_call("at once"), at_once=True)
     await node.store.transact(put, Note(shelf="a", title="t"))
     assert order == [("at once", False), ("then", True)]
 
@@ -382,15 +382,15 @@ async def test_transact_forwards_all_keyword_arguments(node: Node) -> None:
 
 
 async def test_a_transaction_reruns_when_its_side_effect_requests_it(node: Node) -> None:
-    told = ["before"]
+    reported = ["before"]
 
     async def effect() -> bool:
-        told[0] = "after"
+        reported[0] = "after"
         return True
 
     def work(tx: Transaction) -> str:
-        tx.put(Note(shelf="a", title=told[0]))
-        return told[0]
+        tx.put(Note(shelf="a", title=reported[0]))
+        return reported[0]
 
     assert await node.store.transact_after(effect, work) == "after"
     with node.store.view() as view:

@@ -6,7 +6,7 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.programs import cannot, require
+from tests.programs import require, skip_or_fail
 
 BASE = "docker.io/library/python:3.11-slim"
 BASE_PACKAGES = "python3.11,python3.11-venv,python-is-python3,ca-certificates,passwd"
@@ -47,7 +47,7 @@ class Engine:
 def engine_with_base(parent=None):
     """Yield an engine that has the image `BASE`."""
     if os.geteuid() != 0:
-        cannot("building images requires root")
+        skip_or_fail("building images requires root")
     for program in ("buildah", "mmdebstrap"):
         require(program)
     # podman needs a short path, and the images are too large to retain after a failure.

@@ -14,7 +14,7 @@ import yaml
 from hexhub.config import describe, load
 from hexhub.domain.hub_config import config_items
 from hexhub.formats.configuration import hub_config_file
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ("1.27", "1.37")
@@ -101,7 +101,7 @@ SETS: dict[str, dict[str, Any]] = {
 def rendered(values: dict[str, Any]) -> dict[str, str]:
     """The text of each file of the chart."""
     if importlib.util.find_spec("helm_python") is None:
-        cannot("helm-python-sdk is not installed")
+        skip_or_fail("helm-python-sdk is not installed")
     import helm_python
 
     with helm_python.Chart.load(str(CHART)) as chart:
@@ -119,34 +119,34 @@ def objects(values: dict[str, Any]) -> dict[tuple[str, str], Any]:
     return found
 
 
-def egress(made: dict[tuple[str, str], Any], name: str = "hexhub") -> set[int]:
-    rules = made["NetworkPolicy", name]["spec"]["egress"]
+def egress(created: dict[tuple[str, str], Any], name: str = "hexhub") -> set[int]:
+    rules = created["NetworkPolicy", name]["spec"]["egress"]
     return {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]}
 
 
 @pytest.mark.parametrize("values", SETS.values(), ids=SETS)
 def test_rendered_manifests_are_valid(tmp_path: Path, values: dict[str, Any]) -> None:
-    made = objects(values)
-    for (kind, _), value in made.items():
+    manifests = objects(values)
+    for (kind, _), value in manifests.items():
         for release in RELEASES if kind != "ServiceMonitor" else ():
             kubernetes_validate.validate(value, release, strict=True)
     name = values.get("name", "hexhub")
-    (container,) = made["StatefulSet", name]["spec"]["template"]["spec"]["containers"]
-    given = {*made["ConfigMap", name]["data"], *(each["name"] for each in container["env"])}
+    (container,) = manifests["StatefulSet", name]["spec"]["template"]["spec"]["containers"]
+    given = {*manifests["ConfigMap", name]["data"], *(each["name"] for each in container["env"])}
     known = {setting.name for setting in describe(load({}, checkout=tmp_path))}
     assert given - known == {"POD_NAMESPACE", "SECRET_KEY_BASE_FILE"}
 
 
 def test_the_plain_manifests_match_the_rendered_chart() -> None:
     rendered({})
-    made = runpy.run_path(str(ROOT / "scripts/manifests.py"))["render_manifests"]()
+    created = runpy.run_path(str(ROOT / "scripts/manifests.py"))["render_manifests"]()
     there = {path.name: path.read_text("utf-8") for path in (ROOT / "k8s").glob("*.yaml")}
-    assert made == there, "run .venv/bin/python scripts/manifests.py"
+    assert created == there, "run .venv/bin/python scripts/manifests.py"
 
 
 def test_immutable_fields_match_the_released_chart() -> None:
-    made = objects({})
-    stateful = made["StatefulSet", "hexhub"]["spec"]
+    manifests = objects({})
+    stateful = manifests["StatefulSet", "hexhub"]["spec"]
     assert stateful["selector"] == {"matchLabels": {"app.kubernetes.io/name": "hexhub"}}
     assert (stateful["serviceName"], stateful["podManagementPolicy"]) == (
         "hexhub-peers",
@@ -161,17 +161,21 @@ def test_immutable_fields_match_the_released_chart() -> None:
             },
         }
     ]
-    assert made["Service", "hexhub-peers"]["spec"]["clusterIP"] == "None"
-    assert made["Secret", "hexhub"]["type"] == "Opaque"
-    assert {name for _, name in made} == {"hexhub", "hexhub-peers", "hexhub-root-secret-fallback"}
+    assert manifests["Service", "hexhub-peers"]["spec"]["clusterIP"] == "None"
+    assert manifests["Secret", "hexhub"]["type"] == "Opaque"
+    assert {name for _, name in manifests} == {
+        "hexhub",
+        "hexhub-peers",
+        "hexhub-root-secret-fallback",
+    }
 
 
 def test_backup_values_become_settings_and_open_the_port():
-    made = objects(SETS["backups"])
-    data = made["ConfigMap", "hexhub"]["data"]
+    manifests = objects(SETS["backups"])
+    data = manifests["ConfigMap", "hexhub"]["data"]
     values = [data[f"HEXHUB_BACKUP_{name}"] for name in ("DIR", "EVERY", "KEEP", "S3_REGION")]
     assert values == ["s3://copies/hub", "5m", "7", "eu"]
-    assert 9901 in egress(made)
+    assert 9901 in egress(manifests)
 
 
 def test_a_secret_is_generated_and_retained() -> None:
@@ -190,35 +194,35 @@ def test_a_secret_is_generated_and_retained() -> None:
 
 
 def test_platform_values_override_the_security_context_and_monitoring() -> None:
-    made = objects(SETS["another platform"])
-    pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
+    manifests = objects(SETS["another platform"])
+    pod = manifests["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     assert not {"runAsUser", "runAsGroup"} & pod["securityContext"].keys()
     assert (pod["securityContext"]["fsGroup"], pod["securityContext"]["runAsNonRoot"]) == (
         2000,
         True,
     )
-    assert egress(made) - egress(objects({})) == {5353}
+    assert egress(manifests) - egress(objects({})) == {5353}
     variables = {each["name"]: each.get("value") for each in pod["containers"][0]["env"]}
     assert variables["CLUSTER_ADVERTISE"].endswith(".svc.k8s.example")
-    data = made["ConfigMap", "hexhub"]["data"]
+    data = manifests["ConfigMap", "hexhub"]["data"]
     assert (data["AWS_S3_SCHEME"], data["AWS_S3_PATH_STYLE"]) == ("http", "true")
-    monitor = made["ServiceMonitor", "hexhub"]
+    monitor = manifests["ServiceMonitor", "hexhub"]
     assert monitor["metadata"]["labels"] == {"app.kubernetes.io/name": "hexhub", "team": "7"}
     (endpoint,) = monitor["spec"]["endpoints"]
     assert endpoint["authorization"] == {"credentials": {"name": "metrics", "key": "key"}}
 
 
 def test_the_restore_job_has_the_settings_and_the_volume_of_the_first_voter() -> None:
-    made = objects(SETS["a restore"])
-    job = made["Job", "hexhub-restore"]["spec"]["template"]["spec"]
-    voter = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
+    manifests = objects(SETS["a restore"])
+    job = manifests["Job", "hexhub-restore"]["spec"]["template"]["spec"]
+    voter = manifests["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     claim = {"name": "data", "persistentVolumeClaim": {"claimName": "data-hexhub-0"}}
     assert job["volumes"] == [claim, *voter["volumes"]]
     (restoring,), (serving,) = job["containers"], voter["containers"]
     differing = [each for each in restoring["env"] if each not in serving["env"]]
     assert differing == [{"name": "NODE_NAME", "value": "hexhub-0"}]
     assert "--at 2026-01-31T15:30Z" in " ".join(restoring["command"])
-    assert egress(made, "hexhub-restore") == egress(made)
+    assert egress(manifests, "hexhub-restore") == egress(manifests)
 
 
 def test_egress_rules_cover_the_endpoints_in_the_values() -> None:
@@ -230,12 +234,12 @@ def test_egress_rules_cover_the_endpoints_in_the_values() -> None:
 def test_hub_configuration_is_rendered_from_the_values(tmp_path: Path) -> None:
     hub = {"organizations": {"acme": {"members": {"no": "admin"}}}, "rules": ["deny oak < 1.0.0"]}
     values = {"hub": hub, "secrets": {"settings": {"CHAT_HOOK": "https://chat.example.org/x"}}}
-    made = objects(values)
-    for value in made.values():
+    manifests = objects(values)
+    for value in manifests.values():
         kubernetes_validate.validate(value, RELEASES[-1], strict=True)
-    text = made["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
+    text = manifests["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
     assert config_items.to_builtins(hub_config_file.read(text)) == hub
-    pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
+    pod = manifests["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     (folder,) = [each["value"] for each in container["env"] if each["name"] == "HEXHUB_APPLY"]
     (mount,) = [each["name"] for each in container["volumeMounts"] if each["mountPath"] == folder]

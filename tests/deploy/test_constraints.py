@@ -55,12 +55,12 @@ def test_each_line_is_one_name_and_one_version(pins):
 
 
 def test_each_declared_dependency_is_pinned_within_its_range(pins, python):
-    wrong = [
+    invalid = [
         str(each)
         for each in for_python(DECLARED, python)
         if (pin := pins.get(canonicalize_name(each.name))) is None or pin not in each.specifier
     ]
-    assert wrong == [], UPDATE
+    assert invalid == [], UPDATE
 
 
 def test_each_indirect_dependency_is_pinned(pins):

@@ -69,8 +69,8 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
     require("systemd-analyze")
     unit = tmp_path / "hexhub.service"
     unit.write_text(generated("systemd", "--command", "/bin/true"))
-    said = run("systemd-analyze", "verify", "--man=no", str(unit))
-    assert "hexhub.service" not in said, said
+    output = run("systemd-analyze", "verify", "--man=no", str(unit))
+    assert "hexhub.service" not in output, output
 
 
 @pytest.fixture
@@ -119,9 +119,9 @@ def test_systemd_creates_the_user(tmp_path: Path) -> None:
 
 
 def test_nodes_come_from_the_cluster_settings_when_not_given() -> None:
-    said = generated("caddy", CLUSTER_NODES="a@one,b@two:5001", PORT="4100")
-    assert "reverse_proxy one:4100 two:4100 {" in said
-    assert "hub.example.org {" in said
+    output = generated("caddy", CLUSTER_NODES="a@one,b@two:5001", PORT="4100")
+    assert "reverse_proxy one:4100 two:4100 {" in output
+    assert "hub.example.org {" in output
     assert "reverse_proxy 127.0.0.1:4000 {" in generated("caddy")
 
 

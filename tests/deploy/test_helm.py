@@ -218,8 +218,8 @@ def test_new_defaults_apply_with_the_values_of_a_release(run, tmp_path, released
 
 
 def test_wrong_values_for_read_replicas_are_refused(run):
-    for wrong in ("count=-1", "storage.sise=1Gi"):
-        error = run("helm", "template", CHART, "--set", f"readReplicas.{wrong}", code=1)
+    for invalid in ("count=-1", "storage.sise=1Gi"):
+        error = run("helm", "template", CHART, "--set", f"readReplicas.{invalid}", code=1)
         assert "readReplicas" in error
 
 

@@ -133,8 +133,8 @@ def test_the_image_runs_unprivileged_on_a_read_only_root_and_drains_on_sigterm(
         check = image["Healthcheck"]["Test"][1:]
         assert engine.do("podman", "exec", name, *check) == "ok"
         tried = "id -u; touch /written 2>/dev/null || echo refused; test -w /data && echo data"
-        said = engine.do("podman", "exec", name, "sh", "-c", tried)
-        assert said.split() == ["10001", "refused", "data"]
+        output = engine.do("podman", "exec", name, "sh", "-c", tried)
+        assert output.split() == ["10001", "refused", "data"]
         engine.do("podman", "stop", "--time", "35", name, timeout_s=60)
         assert running.wait(60) == 0
     finally:

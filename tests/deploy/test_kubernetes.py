@@ -118,12 +118,12 @@ def test_volumes_ports_and_claims_are_declared() -> None:
 def test_probes_request_existing_routes() -> None:
     (container,) = pod()["containers"]
     there = {route.pattern for route in app.router().routes}
-    asked = {
+    requested = {
         container[probe]["httpGet"]["path"]
         for probe in ("startupProbe", "livenessProbe", "readinessProbe")
     }
-    assert asked == {"/health/live", "/health/read"}
-    assert asked <= there
+    assert requested == {"/health/live", "/health/read"}
+    assert requested <= there
 
 
 def test_draining_fits_within_the_termination_grace_period() -> None:

@@ -178,8 +178,8 @@ def test_installation_restore_and_scaling(operator):
         assert operator.get(pod, "/public_key") is None
     restore, start, take_over = section("Restore a backup")
     url = "s3://hexhub-backups/production"
-    wrong = "/backups,restore.passphraseFile=/run/secrets/hexhub/misspelled"
-    output = operator.shell(restore.replace(url, wrong))
+    invalid = "/backups,restore.passphraseFile=/run/secrets/hexhub/misspelled"
+    output = operator.shell(restore.replace(url, invalid))
     assert "Failed" in output.splitlines()
     assert "misspelled" in output
     output = operator.shell(restore.replace(url, "/backups"))

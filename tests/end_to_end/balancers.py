@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.ports import free_ports
 from tests.programs import require as require
-from tests.support.node import Answer, RunningNode, request
+from tests.support.node import Response, RunningNode, request
 from tests.support.polling import until
 
 
@@ -31,7 +31,7 @@ class Balancer:
         key: str | None = None,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> Answer:
+    ) -> Response:
         """One request on a connection of its own."""
         return request(self.port, method, path, key=key, body=body, headers=headers)
 

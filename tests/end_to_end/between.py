@@ -15,7 +15,7 @@ PASSED = ("etag", "content-type", "cache-control", "location")
 
 
 @dataclass
-class Between:
+class UpstreamProxy:
     """A way to `port`, where another process may be dead or alive."""
 
     port: int
@@ -39,9 +39,9 @@ class Between:
 
 
 @contextmanager
-def between(port: int) -> Iterator[Between]:
+def upstream_proxy(port: int) -> Iterator[UpstreamProxy]:
     """Serve the way to `port` on a port of its own."""
-    way = Between(port)
+    way = UpstreamProxy(port)
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -59,36 +59,36 @@ def between(port: int) -> Iterator[Between]:
             upstream = http.client.HTTPConnection("127.0.0.1", way.port, timeout=PATIENCE_S)
             try:
                 upstream.request("GET", self.path, headers=sent)
-                answer = upstream.getresponse()
-                told = {
-                    name: value for name, value in answer.getheaders() if name.lower() in PASSED
+                response = upstream.getresponse()
+                reported = {
+                    name: value for name, value in response.getheaders() if name.lower() in PASSED
                 }
                 if self.path == way.held:
-                    self._half(answer, told)
+                    self._half(response, reported)
                 else:
-                    self._say(answer.status, told, answer.read())
+                    self._say(response.status, reported, response.read())
             except (OSError, http.client.HTTPException):
                 self.close_connection = True
             finally:
                 upstream.close()
 
-        def _half(self, answer: http.client.HTTPResponse, told: dict[str, str]) -> None:
+        def _half(self, response: http.client.HTTPResponse, reported: dict[str, str]) -> None:
             way.held = None
-            length = int(answer.headers["content-length"])
-            self._head(answer.status, told, length)
-            self.wfile.write(answer.read(length // 2))
+            length = int(response.headers["content-length"])
+            self._head(response.status, reported, length)
+            self.wfile.write(response.read(length // 2))
             self.wfile.flush()
             way.in_the_middle.set()
             way.let_go.wait(PATIENCE_S)
             self.close_connection = True
 
-        def _say(self, status: int, told: dict[str, str], body: bytes) -> None:
-            self._head(status, told, None if status == 304 else len(body))
+        def _say(self, status: int, reported: dict[str, str], body: bytes) -> None:
+            self._head(status, reported, None if status == 304 else len(body))
             self.wfile.write(body)
 
-        def _head(self, status: int, told: dict[str, str], length: int | None) -> None:
+        def _head(self, status: int, reported: dict[str, str], length: int | None) -> None:
             self.send_response(status)
-            for name, value in told.items():
+            for name, value in reported.items():
                 self.send_header(name, value)
             if length is not None:
                 self.send_header("Content-Length", str(length))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.programs import cannot, require
+from tests.programs import require, skip_or_fail
 
 PIECE = bytes(1 << 20)
 
@@ -23,7 +23,7 @@ def in_memory(folder: Path, megabytes: int) -> Iterator[Path]:
     folder.mkdir()
     mounted = _done("mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "tmpfs", str(folder))
     if not mounted:
-        cannot("no file system can be mounted here")
+        skip_or_fail("no file system can be mounted here")
     try:
         yield folder
     finally:
@@ -45,7 +45,7 @@ class BreakingDisk:
     def mount(self) -> None:
         options = "loop,errors=remount-ro"
         if not _done("mount", "-o", options, str(self._image), str(self.folder)):
-            cannot("no loop device can be mounted here")
+            skip_or_fail("no loop device can be mounted here")
 
     def fail(self) -> None:
         """Let the kernel find an error: from here on it takes no writes."""

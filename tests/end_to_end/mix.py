@@ -42,7 +42,7 @@ def missing_mix() -> str | None:
 def require_mix() -> None:
     """Skip the test without mix and Hex, or fail it in CI. The `mix` marker calls this."""
     if reason := missing_mix():
-        programs.cannot(reason)
+        programs.skip_or_fail(reason)
 
 
 class Mix:

@@ -7,7 +7,7 @@ import re
 from http.cookies import SimpleCookie
 from urllib.parse import urlencode, urlsplit
 
-from tests.support.node import Answer, RunningNode
+from tests.support.node import Response, RunningNode
 
 INPUT = re.compile(r"<input\b[^>]*>")
 ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
@@ -20,37 +20,37 @@ class Person:
         self._node = node
         self._cookies: dict[str, str] = {}
 
-    def get(self, address: str) -> Answer:
+    def get(self, address: str) -> Response:
         """Open an address, and follow where it leads."""
         for _ in range(5):
             parts = urlsplit(address)
-            answer = self._ask("GET", f"{parts.path}?{parts.query}")
-            if answer.status != 303:
+            response = self._request("GET", f"{parts.path}?{parts.query}")
+            if response.status != 303:
                 break
-            address = answer.headers["location"]
-        return answer
+            address = response.headers["location"]
+        return response
 
-    def submit(self, page: Answer, action: str, **typed: str) -> Answer:
+    def submit(self, page: Response, action: str, **typed: str) -> Response:
         """Send the form of a page that goes to `action`, and follow where it leads."""
         text = page.body.decode()
         _, found, rest = text.partition(f'action="{action}"')
         assert found, f"no form for {action}:\n{text}"
         fields = dict(_fields(rest.partition("</form>")[0])) | typed
-        answer = self._ask("POST", action, urlencode(fields).encode())
-        return self.get(answer.headers["location"]) if answer.status == 303 else answer
+        response = self._request("POST", action, urlencode(fields).encode())
+        return self.get(response.headers["location"]) if response.status == 303 else response
 
-    def sign_in(self, name: str, password: str) -> Answer:
+    def sign_in(self, name: str, password: str) -> Response:
         return self.submit(self.get("/login"), "/login", username=name, password=password)
 
-    def _ask(self, method: str, path: str, body: bytes | None = None) -> Answer:
+    def _request(self, method: str, path: str, body: bytes | None = None) -> Response:
         headers = {"accept": "text/html", "accept-encoding": "identity"}
         headers["cookie"] = "; ".join(f"{name}={value}" for name, value in self._cookies.items())
         if body is not None:
             headers["content-type"] = "application/x-www-form-urlencoded"
-        answer = self._node.request(method, path, body=body, headers=headers)
-        for name, morsel in SimpleCookie(answer.headers.get("set-cookie", "")).items():
+        response = self._node.request(method, path, body=body, headers=headers)
+        for name, morsel in SimpleCookie(response.headers.get("set-cookie", "")).items():
             self._cookies[name] = morsel.value
-        return answer
+        return response
 
 
 def _fields(form: str) -> list[tuple[str, str]]:

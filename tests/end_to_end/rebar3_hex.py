@@ -14,7 +14,7 @@ from typing import Protocol
 from urllib.parse import quote
 
 from tests.end_to_end.terms import Term, decode, encode
-from tests.support.node import PASSWORD, Answer
+from tests.support.node import PASSWORD, Response
 
 ERLANG = "application/vnd.hex+erlang"
 USER_AGENT = "hex_core/0.10.1 (httpc) (OTP/25) (erts/13.1.5)"
@@ -50,7 +50,7 @@ def basic(user: str, password: str = PASSWORD) -> str:
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
-class Answering(Protocol):
+class HttpServer(Protocol):
     """A node, or a load balancer in front of several."""
 
     port: int
@@ -63,13 +63,13 @@ class Answering(Protocol):
         key: str | None = None,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> Answer: ...
+    ) -> Response: ...
 
 
 class Rebar3Hex:
     """The plugin with one credential; every call speaks Erlang terms."""
 
-    def __init__(self, node: Answering, credential: str | None) -> None:
+    def __init__(self, node: HttpServer, credential: str | None) -> None:
         self._node = node
         self._credential = credential
 
@@ -86,8 +86,8 @@ class Rebar3Hex:
         if body is not None:
             headers["content-type"] = ERLANG
             content = encode(body)
-        answer = self._node.request(method, "/api" + path, body=content, headers=headers)
-        return _reply(answer)
+        response = self._node.request(method, "/api" + path, body=content, headers=headers)
+        return _reply(response)
 
     def create_key(self, name: str, *permissions: tuple[str, str | None]) -> Reply:
         wanted: list[Term] = [
@@ -133,13 +133,13 @@ class Rebar3Hex:
     ) -> Reply:
         """The docs, without `Expect`."""
         where = f"/repos/{organization}" if organization else ""
-        answer = self._node.request(
+        response = self._node.request(
             "POST",
             f"/api{where}/packages/{name}/releases/{version}/docs",
             body=archive,
             headers={**self._headers(), "content-type": "application/octet-stream"},
         )
-        return _reply(answer)
+        return _reply(response)
 
 
 def _read_reply(connection: socket.socket) -> Reply:
@@ -150,10 +150,10 @@ def _read_reply(connection: socket.socket) -> Reply:
     finally:
         response.close()
     headers = {name.lower(): value for name, value in response.getheaders()}
-    return _reply(Answer(response.status, headers, body))
+    return _reply(Response(response.status, headers, body))
 
 
-def _reply(answer: Answer) -> Reply:
-    if not answer.body or not answer.headers.get("content-type", "").startswith(ERLANG):
-        return Reply(answer.status, answer.headers, None)
-    return Reply(answer.status, answer.headers, decode(answer.body))
+def _reply(response: Response) -> Reply:
+    if not response.body or not response.headers.get("content-type", "").startswith(ERLANG):
+        return Reply(response.status, response.headers, None)
+    return Reply(response.status, response.headers, decode(response.body))

@@ -72,12 +72,12 @@ def test_documented_commands_work_and_lose_no_data(tmp_path: Path) -> None:
         assert node.request("POST", path, key=key, body=body).status == 201
         fingerprint = node.fingerprint()
         machine = Machine(tmp_path, node)
-        said = {line: machine.do(line) for line in lines()}
-        assert said["hexhub public-key --fingerprint"] == fingerprint
+        result = {line: machine.do(line) for line in lines()}
+        assert result["hexhub public-key --fingerprint"] == fingerprint
         assert node.fingerprint() == fingerprint
         assert node.request("GET", "/tarballs/decimal-1.0.0.tar").body == body
         assert node.request("GET", "/api/users/me", key=key).status == 200
-        assert "intact" in said[next(line for line in said if "backup verify" in line)]
+        assert "intact" in result[next(line for line in result if "backup verify" in line)]
     finally:
         node.stop()
 

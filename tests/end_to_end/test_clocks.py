@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 from tests.support.members import start
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.polling import until
@@ -19,7 +19,7 @@ class Clock:
     def __init__(self, file: Path) -> None:
         found = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
         if not found:
-            cannot("libfaketime is not installed")
+            skip_or_fail("libfaketime is not installed")
         self._file = file
         self.set("+0")
         self.settings = {

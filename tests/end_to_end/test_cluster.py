@@ -24,7 +24,7 @@ from tests.end_to_end.traffic import (
 )
 from tests.support import members
 from tests.support.members import MemberNode, Members
-from tests.support.node import Answer
+from tests.support.node import Response
 from tests.support.polling import until
 
 NO_MAJORITY = re.compile("the cluster has no (leader|quorum) and nothing was changed")
@@ -87,25 +87,27 @@ def test_a_package_published_on_one_node_is_served_by_all(three: Members, mara: 
             assert fetched(each, f"seen{number}") == content
             assert each.request("GET", f"/api/packages/seen{number}").status == 200
     names = [node.request("GET", "/repo/names") for node in three]  # the last package is in each
-    assert len({answer.headers["etag"] for answer in names}) == 1
-    assert len({answer.body for answer in names}) == 1
+    assert len({response.headers["etag"] for response in names}) == 1
+    assert len({response.body for response in names}) == 1
 
 
 def test_the_request_id_is_logged_by_every_node_involved(three: Members, mara: str) -> None:
-    published, asked = "5eed" * 8, "a5ced" * 8
+    published, requested = "5eed" * 8, "a5ced" * 8
     first, second, third = three
     headers = {"x-request-id": published, "content-type": "application/octet-stream"}
     content = package("traced")
-    answer = first.request("POST", "/api/publish", key=mara, body=content, headers=headers)
-    assert (answer.status, answer.headers["x-request-id"]) == (201, published)
+    response = first.request("POST", "/api/publish", key=mara, body=content, headers=headers)
+    assert (response.status, response.headers["x-request-id"]) == (201, published)
     until(lambda: all(each.state().get("blobs_behind") == 0 for each in three), "it is everywhere")
     name = sha256(content).hex()
     path = Path(third.environment["DATA_DIR"]) / "storage" / name[:2] / name
     path.unlink()
-    answer = third.request("GET", "/tarballs/traced-1.0.0.tar", headers={"x-request-id": asked})
-    assert (answer.status, answer.body) == (200, content)
+    response = third.request(
+        "GET", "/tarballs/traced-1.0.0.tar", headers={"x-request-id": requested}
+    )
+    assert (response.status, response.body) == (200, content)
 
-    def said(node: MemberNode, id: str) -> set[str]:
+    def logged_events(node: MemberNode, id: str) -> set[str]:
         lines = [line for line in node.log_text().splitlines() if line.startswith("{")]
         events = [json.loads(line) for line in lines]
         return {event["event"] for event in events if event.get("request_id") == id}
@@ -113,11 +115,11 @@ def test_the_request_id_is_logged_by_every_node_involved(three: Members, mara: s
     for event, id, nodes in (
         ("request", published, (first,)),
         ("peer offered object", published, (second, third)),
-        ("request", asked, (third,)),
-        ("peer requested object", asked, (first, second)),
+        ("request", requested, (third,)),
+        ("peer requested object", requested, (first, second)),
     ):
         # Lines are written behind the answer.
-        until(lambda: any(event in said(node, id) for node in nodes), f"{event} in a log")  # noqa: B023
+        until(lambda: any(event in logged_events(node, id) for node in nodes), f"{event} in a log")  # noqa: B023
 
 
 @pytest.mark.smoke
@@ -177,12 +179,12 @@ def test_writes_continue_after_a_leader_crash_and_the_old_leader_catches_up(
     until(lambda: dead.state()["blobs_behind"] == 0, "no objects behind")
 
 
-def _until_published(node: MemberNode, content: bytes, key: str) -> Answer:
+def _until_published(node: MemberNode, content: bytes, key: str) -> Response:
     """Publish again while there is no leader; 422 when it is there already."""
 
-    def once() -> Answer | None:
-        answer = node.publish(content, key)
-        return answer if answer.status in (201, 422) else None
+    def once() -> Response | None:
+        response = node.publish(content, key)
+        return response if response.status in (201, 422) else None
 
     return until(once, "published")
 
@@ -203,10 +205,10 @@ def test_without_a_quorum_a_node_serves_reads_and_rejects_writes(three: Members,
     for node in three.others(left):
         node.kill()
 
-    answer = left.publish(package("lost"), mara)
-    assert (answer.status, answer.json()["status"]) == (503, 503)
-    assert NO_MAJORITY.search(answer.json()["message"])
-    assert int(answer.headers["retry-after"]) > 0
+    response = left.publish(package("lost"), mara)
+    assert (response.status, response.json()["status"]) == (503, 503)
+    assert NO_MAJORITY.search(response.json()["message"])
+    assert int(response.headers["retry-after"]) > 0
     headers = {"user-agent": USER_AGENT, "content-type": "application/octet-stream"}
     path = "/api/publish?replace=false"
     misread = left.request("POST", path, key=mara, body=package("lost"), headers=headers)
@@ -250,10 +252,10 @@ def test_without_a_quorum_rebar3_fetches_with_a_known_key_and_gives_up_with_anot
 def test_the_public_status_omits_version_and_disk_space(three: Members, mara: str) -> None:
     node = three.nodes[0]
     assert {"version", "disk_free"}.isdisjoint(node.state())
-    told = json.loads(node.command("cluster", "status", "--json"))
-    assert {"version", "disk_free"} < set(told)
-    assert "HEXHUB" not in json.dumps(told)
-    assert members.SECRET not in json.dumps(told)
+    reported = json.loads(node.command("cluster", "status", "--json"))
+    assert {"version", "disk_free"} < set(reported)
+    assert "HEXHUB" not in json.dumps(reported)
+    assert members.SECRET not in json.dumps(reported)
 
 
 def test_an_operator_can_trigger_a_snapshot(three: Members) -> None:

@@ -92,9 +92,9 @@ def checkout(tmp_path: Path) -> Iterator[Checkout]:
     script(root / ".venv" / "bin" / "python", f'{python} "$@"')
     script(root / ".venv" / "bin" / "hexhub", f'cd {root} && {python} -m hexhub "$@"')
     mark_installed(root, ".installed")
-    made = Checkout(root, dict(zip(NAMES, map(str, free_ports(3)), strict=True)))
-    yield made
-    made.must(made.run("stop", "--all"))
+    instance = Checkout(root, dict(zip(NAMES, map(str, free_ports(3)), strict=True)))
+    yield instance
+    instance.must(instance.run("stop", "--all"))
 
 
 def members(checkout: Checkout) -> dict[str, int]:

@@ -31,13 +31,13 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 def message(node: RunningNode, path: str, key: str, body: bytes) -> str:
     """What a refused write is told; it must be a 503 that says when to come again."""
     kind = "application/json" if body[:1] == b"{" else "application/octet-stream"
-    answer = node.request("POST", path, key=key, body=body, headers={"content-type": kind})
-    assert answer.status == 503, answer
-    assert int(answer.headers["retry-after"]) > 0
-    return str(answer.json()["message"])
+    response = node.request("POST", path, key=key, body=body, headers={"content-type": kind})
+    assert response.status == 503, response
+    assert int(response.headers["retry-after"]) > 0
+    return str(response.json()["message"])
 
 
-def reads_go_on(node: RunningNode) -> None:
+def assert_serves_reads(node: RunningNode) -> None:
     assert node.request("GET", "/tarballs/one-1.0.0.tar").body == package("one")
     for path in ("/health/live", "/health/read", "/packages/one", "/api/packages/one", "/names"):
         assert node.request("GET", path).status == 200, path
@@ -59,14 +59,14 @@ def test_a_full_disk_rejects_writes_and_backups_until_space_is_freed(
             assert (ready.status, ready.json()) == (503, {"status": "disk full"})
             health = node.request("GET", "/health").json()
             assert (health["reason"], health["parts"]["tables"]["ok"]) == ("disk full", False)
-            reads_go_on(node)
+            assert_serves_reads(node)
         failed = node.try_command("backup", "create", str(tmp_path / "b"), "--without-secrets")
         assert failed.code == 6
         assert NO_ROOM in failed.stderr
         assert not (tmp_path / "b").exists()
         node.kill()
         node.restart()  # a disk that is full lets a node start all the same
-        reads_go_on(node)
+        assert_serves_reads(node)
         filler.unlink()
         assert node.request("GET", "/health").status == 200
         node.must_publish(package("two"), key)
@@ -131,12 +131,12 @@ def test_a_node_with_a_read_only_disk_serves_reads_and_recovers(
         parts = node.request("GET", "/health").json()["parts"]
         assert not parts["tables"]["ok"]
         assert not parts["storage"]["writable"]
-        reads_go_on(node)
+        assert_serves_reads(node)
         assert node.request("GET", "/docs/one/1.0.0/index.html").status == 200
         failed = node.try_command("backup", "create", str(tmp_path / "b"), "--without-secrets")
         assert "read-only" in failed.stderr
         until(lambda: "is read-only" in node.log_text(), "the log says so")  # a count was written
-        reads_go_on(node)
+        assert_serves_reads(node)
         assert node.process.poll() is None
     finally:
         assert node.stop() == 0, node.log_text()[-3000:]
@@ -145,7 +145,7 @@ def test_a_node_with_a_read_only_disk_serves_reads_and_recovers(
     breaking_disk.mend()
     node.restart()
     try:
-        reads_go_on(node)
+        assert_serves_reads(node)
         node.must_publish(package("two"), key)
     finally:
         assert node.stop() == 0

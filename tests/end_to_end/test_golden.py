@@ -12,7 +12,7 @@ import pytest
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.registry import read_names, read_package
 from tests.programs import require
-from tests.support.node import Answer, RunningNode
+from tests.support.node import Response, RunningNode
 from tests.support.packages import mix_project, tarball
 
 GOLDEN = Path(__file__).resolve().parents[1] / "golden"
@@ -58,7 +58,7 @@ def needed(node: RunningNode, mara: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def answers(node: RunningNode, mara: str, needed: None) -> dict[str, Answer]:
+def publish_responses(node: RunningNode, mara: str, needed: None) -> dict[str, Response]:
     """What the node said to each golden tarball; those that others require come first."""
     first = [case for case in GOOD if case["name"] == "minimal"]
     others = [case for case in GOOD if case["name"] != "minimal"]
@@ -67,14 +67,14 @@ def answers(node: RunningNode, mara: str, needed: None) -> dict[str, Answer]:
 
 @pytest.mark.parametrize("case", GOOD, ids=[case["file"] for case in GOOD])
 def test_a_golden_tarball_is_published_or_refused_with_the_stated_field(
-    answers: dict[str, Answer], case: dict[str, Any]
+    publish_responses: dict[str, Response], case: dict[str, Any]
 ) -> None:
-    answer = answers[case["file"]]
+    response = publish_responses[case["file"]]
     if case["name"] in REFUSED:
-        assert (answer.status, answer.json()["errors"]) == (422, REFUSED[case["name"]])
+        assert (response.status, response.json()["errors"]) == (422, REFUSED[case["name"]])
         return
-    assert answer.status == 201, answer.body
-    release = answer.json()
+    assert response.status == 201, response.body
+    release = response.json()
     assert release["version"] == case["version"]
     assert release["checksum"] == case["outer_checksum"]
     requirements = case["metadata"]["requirements"]
@@ -85,7 +85,7 @@ def test_a_golden_tarball_is_published_or_refused_with_the_stated_field(
 
 
 def test_accepted_tarballs_are_served_unchanged(
-    node: RunningNode, answers: dict[str, Answer]
+    node: RunningNode, publish_responses: dict[str, Response]
 ) -> None:
     for case in GOOD:
         if case["name"] not in REFUSED:
@@ -94,7 +94,7 @@ def test_accepted_tarballs_are_served_unchanged(
 
 
 def test_the_registry_lists_the_releases_by_version_with_the_stated_checksums(
-    node: RunningNode, answers: dict[str, Answer]
+    node: RunningNode, publish_responses: dict[str, Response]
 ) -> None:
     pem = node.public_key()
     checksums = {
@@ -102,18 +102,18 @@ def test_the_registry_lists_the_releases_by_version_with_the_stated_checksums(
         for case in GOOD
         if case["name"] not in REFUSED
     }
-    told = {}
+    reported = {}
     for name in {name for name, _ in checksums}:
         package = read_package(node.request("GET", f"/repo/packages/{name}").body, pem)
         for each in package.releases:
-            told[name, each.version] = (each.inner_checksum, each.outer_checksum)
-    assert told == checksums
+            reported[name, each.version] = (each.inner_checksum, each.outer_checksum)
+    assert reported == checksums
     minimal = read_package(node.request("GET", "/repo/packages/minimal").body, pem)
     assert [each.version for each in minimal.releases] == ["1.0.0", "1.9.0", "1.10.0"]
 
 
 def test_a_refused_tarball_leaves_nothing_behind(
-    node: RunningNode, answers: dict[str, Answer]
+    node: RunningNode, publish_responses: dict[str, Response]
 ) -> None:
     names = read_names(node.request("GET", "/repo/names").body, node.public_key())
     assert names == sorted(names)
@@ -128,9 +128,9 @@ def test_a_refused_tarball_leaves_nothing_behind(
 def test_a_bad_tarball_is_refused_with_a_reason(
     node: RunningNode, mara: str, case: dict[str, Any]
 ) -> None:
-    answer = node.publish((GOLDEN / "bad" / case["file"]).read_bytes(), mara)
-    assert answer.status == 422, answer.body[:300]
-    errors = answer.json()["errors"]
+    response = node.publish((GOLDEN / "bad" / case["file"]).read_bytes(), mara)
+    assert response.status == 422, response.body[:300]
+    errors = response.json()["errors"]
     assert errors
     if case["library_verdict"].startswith("reject"):
         assert isinstance(errors["tar"], str)
@@ -142,8 +142,8 @@ def test_private_packages_may_omit_fields_that_public_packages_require(
 ) -> None:
     node.create_organization("acme", admin="mara")
     odd = next(case for case in GOOD if case["name"] == "odd_values")
-    answer = node.publish(_bytes(odd), mara, "acme")
-    assert answer.status == 201, answer.body
+    response = node.publish(_bytes(odd), mara, "acme")
+    assert response.status == 201, response.body
     core = tarball("secret_core", "0.1.0", mix_project("secret_core", "0.1.0"))
     node.must_publish(core, mara, "acme")
     many = next(case for case in GOOD if case["name"] == "many_deps")
@@ -158,7 +158,7 @@ def test_private_packages_may_omit_fields_that_public_packages_require(
 
 @pytest.mark.mix
 def test_mix_fetches_and_unpacks_the_golden_packages(
-    node: RunningNode, answers: dict[str, Answer], outside, tmp_path: Path
+    node: RunningNode, publish_responses: dict[str, Response], outside, tmp_path: Path
 ) -> None:
     require("rebar3")  # otherwise mix downloads it for the Erlang packages
     mix = Mix(tmp_path / "home", {"MIX_REBAR3": shutil.which("rebar3"), **outside.environment})

@@ -34,11 +34,11 @@ class Publisher(threading.Thread):
             name = f"{self._prefix}{number}"
             data = tarball(name, "1.0.0", {"README.md": name.encode() * 50})
             try:
-                answer = self._node.publish(data, self._key)
+                response = self._node.publish(data, self._key)
             except (OSError, http.client.HTTPException):
                 self.unanswered[name] = data
                 return
-            assert answer.status == 201, answer
+            assert response.status == 201, response
             self.acknowledged[name] = data
 
 

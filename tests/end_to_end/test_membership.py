@@ -108,9 +108,9 @@ def _the_last_disk_is_a_cluster_again(lone: Members) -> None:
     named = first.try_command("cluster", "recover", "--discard-others", "hub2")
     assert named.code == 5
     assert "hub3" in named.stderr
-    said = first.command("cluster", "recover", "--discard-others", "hub2", "hub3")
-    assert "index" in said
-    assert "acknowledged are lost" in said
+    output = first.command("cluster", "recover", "--discard-others", "hub2", "hub3")
+    assert "index" in output
+    assert "acknowledged are lost" in output
     first.start()
     _healthy(1, first)
     assert first.state()["cluster"] != before

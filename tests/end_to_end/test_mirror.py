@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.between import Between, between
+from tests.end_to_end.between import UpstreamProxy, upstream_proxy
 from tests.end_to_end.mix import Mix
 from tests.end_to_end.rebar3 import Rebar3Project, Repository
 from tests.support.node import RunningNode
@@ -58,9 +58,9 @@ def upstream(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningNode]:
 
 
 @pytest.fixture(scope="module")
-def way(upstream: RunningNode) -> Iterator[Between]:
+def way(upstream: RunningNode) -> Iterator[UpstreamProxy]:
     """What lies between the mirror and its upstream; it adds a build of Hex."""
-    with between(upstream.port) as way:
+    with upstream_proxy(upstream.port) as way:
         rows = f"9.9.9,{hashlib.sha512(BUILD).hexdigest()},1.14.0\n".encode()
         way.files |= {
             "/installs/hex-1.x.csv": rows,
@@ -92,7 +92,7 @@ def mirroring(url: str, key: Path) -> dict[str, str]:
 
 
 @pytest.fixture(scope="module")
-def settings(way: Between, upstream_key: Path) -> dict[str, str]:
+def settings(way: UpstreamProxy, upstream_key: Path) -> dict[str, str]:
     return mirroring(way.url, upstream_key)
 
 
@@ -207,10 +207,12 @@ def test_rules_are_tested_set_explained_and_removed(node: RunningNode, tmp_path:
 def test_all_dependencies_of_a_project_are_prefetched(node: RunningNode, tmp_path: Path) -> None:
     lock = str(_lock(tmp_path))
     for _ in range(2):  # what is there is not fetched again
-        said = json.loads(node.command("mirror", "add", "--lock", lock, "--with-docs", "--json"))
-        assert said.get("failed", 0) == said.get("missing", 0) == 0
-    assert said["had"] == 7  # names, versions, and of both packages registry, tarball; one docs
-    assert [row["why"] for row in said["files"] if row["status"] == "skipped"] == ["it has no docs"]
+        result = json.loads(node.command("mirror", "add", "--lock", lock, "--with-docs", "--json"))
+        assert result.get("failed", 0) == result.get("missing", 0) == 0
+    assert result["had"] == 7  # names, versions, and of both packages registry, tarball; one docs
+    assert [row["why"] for row in result["files"] if row["status"] == "skipped"] == [
+        "it has no docs"
+    ]
     shown = node.command("mirror", "show", "trunk")
     assert "tarballs/trunk-1.0.0.tar" in shown
     assert "docs/trunk-1.0.0.tar.gz" in shown
@@ -272,8 +274,8 @@ def test_a_mirror_is_carried_over_an_air_gap_and_verified_on_the_other_side(
     inside = RunningNode(folder, mirroring(upstream.url, upstream_key) | {"OFFLINE": "true"})
     try:
         assert inside.request("GET", "/packages/trunk").status == 503
-        said = json.loads(inside.command("mirror", "import", str(bundle), "--json"))
-        assert said["wanted"] == said["fetched"] > 6
+        result = json.loads(inside.command("mirror", "import", str(bundle), "--json"))
+        assert result["wanted"] == result["fetched"] > 6
         again = json.loads(inside.command("mirror", "import", str(bundle), "--json"))
         assert again["had"] == again["wanted"]
         repository = Repository("hexpm", inside.url, upstream_key.read_text())
@@ -322,7 +324,7 @@ def test_a_rule_applies_immediately_in_every_process_of_a_node(
         for _ in range(20):
             for method in ("GET", "HEAD"):
                 found = [several.request(method, path) for path in paths]
-                assert {answer.status for answer in found} == {403}
+                assert {response.status for response in found} == {403}
         several.command("rules", "remove", "deny soil")
         assert {several.request("GET", path).status for path in paths} == {200}
     finally:
@@ -339,7 +341,7 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
     node: RunningNode,
     upstream: RunningNode,
     upstream_key: Path,
-    way: Between,
+    way: UpstreamProxy,
     tmp_path: Path,
     path: str,
 ) -> None:
@@ -352,10 +354,10 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
             way.wait_for_the_middle()
             upstream.kill()
             way.let_go.set()
-            said, _ = client.communicate(timeout=60)
+            printed, _ = client.communicate(timeout=60)
         finally:
             client.kill()
-    assert client.returncode != 0, said
+    assert client.returncode != 0, printed
     assert project.fetched() == set()
     _nothing_is_left_of(node, path)
     upstream.restart()
@@ -366,7 +368,7 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
 
 
 def test_an_upstream_that_is_killed_in_mid_fetch_leaves_nothing_behind(
-    node: RunningNode, upstream: RunningNode, way: Between, bundle: Path
+    node: RunningNode, upstream: RunningNode, way: UpstreamProxy, bundle: Path
 ) -> None:
     """It stays dead for the tests that follow; `bundle` leaves all that they need."""
     path = "/tarballs/oak-1.0.0.tar"
@@ -376,8 +378,8 @@ def test_an_upstream_that_is_killed_in_mid_fetch_leaves_nothing_behind(
         way.wait_for_the_middle()
         upstream.kill()
         way.let_go.set()
-        answer = waiting.result()
-    assert (answer.status, "retry-after" in answer.headers) == (503, True)
+        response = waiting.result()
+    assert (response.status, "retry-after" in response.headers) == (503, True)
     _nothing_is_left_of(node, path)
 
 
@@ -404,6 +406,6 @@ def test_a_node_that_starts_without_its_upstream_serves_cached_and_local_package
     node.stop()
     node.restart()
     assert node.request("GET", "/tarballs/trunk-1.0.0.tar").status == 200
-    answer = node.request("GET", "/packages/trunk")
-    assert answer.status == 200
+    response = node.request("GET", "/packages/trunk")
+    assert response.status == 200
     assert node.request("GET", "/repo/packages/mine").status == 200

@@ -50,7 +50,7 @@ def nodes(upstream: RunningNode, tmp_path_factory: pytest.TempPathFactory) -> It
         started.stop()
 
 
-def _asked(upstream: RunningNode) -> dict[str, int]:
+def _request_counts(upstream: RunningNode) -> dict[str, int]:
     """How often each route of the upstream was answered."""
     text = upstream.request("GET", "/metrics").body.decode()
     found: dict[str, int] = {}
@@ -63,13 +63,13 @@ def _asked(upstream: RunningNode) -> dict[str, int]:
 def test_concurrent_cache_misses_on_all_nodes_cause_one_upstream_request(
     upstream: RunningNode, nodes: Members
 ) -> None:
-    before = _asked(upstream)
+    before = _request_counts(upstream)
     paths = [f"/tarballs/{name}-1.0.0.tar" for name in NAMES]
     asks = [(node, path) for path in paths for node in nodes for _ in range(4)]
     with ThreadPoolExecutor(len(asks)) as pool:
         answers = list(pool.map(lambda ask: ask[0].request("GET", ask[1]), asks))
-    assert {answer.status for answer in answers} == {200}
-    after = _asked(upstream)
+    assert {response.status for response in answers} == {200}
+    after = _request_counts(upstream)
     for route in ("/packages/{name}", "/tarballs/{file}"):
         assert after.get(route, 0) - before.get(route, 0) == len(NAMES)
 
@@ -97,7 +97,7 @@ def test_a_rule_set_on_one_node_applies_on_all(nodes: Members) -> None:
     assert {node.request("GET", path).status for node in nodes} == {200}
     nodes.nodes[0].command("rules", "deny", "soil")
     found = [node.request("GET", each) for node in nodes for each in (path, "/repo" + path)]
-    assert {answer.status for answer in found} == {403}
+    assert {response.status for response in found} == {403}
     nodes.nodes[1].command("rules", "remove", "deny soil")
     assert {node.request("GET", path).status for node in nodes} == {200}
 
@@ -116,8 +116,8 @@ def test_cached_packages_survive_the_loss_of_the_upstream_and_the_fetching_node(
         gone.kill()
         for node in nodes.others(gone):
             for path, body in bodies.items():
-                answer = node.request("GET", path)
-                assert (answer.status, answer.body) == (200, body)
+                response = node.request("GET", path)
+                assert (response.status, response.body) == (200, body)
             project = Rebar3Project(
                 tmp_path / f"{gone.port}-{node.port}",
                 '[{soil, "~> 1.0"}]',

@@ -220,7 +220,7 @@ def test_whatever_prefetch_reports_as_complete_builds_without_its_origin(world):
     lock = "\n".join(["%{", *complete.values(), "}\n"])
     built = world.build(world.project("outage", complete, lock), with_hub=True)
 
-    kept = {
+    retained = {
         name: expected[name] for name in expected if name.split("/")[1:2] in [[n] for n in complete]
     }
-    assert built == kept | {"mix.lock": lock.encode()}
+    assert built == retained | {"mix.lock": lock.encode()}

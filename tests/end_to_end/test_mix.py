@@ -70,14 +70,16 @@ def private(bench: Bench, published: str) -> None:
 def test_a_package_and_its_docs_are_published(node: RunningNode, published: str) -> None:
     assert f"Package published to {node.url}/packages/seed/1.0.0" in published
     # Hex before 2.4 says "Docs published to".
-    said = rf"Docs (will soon be available at|published to) {node.url}/docs/seed-1\.0\.0\.tar\.gz"
-    assert re.search(said, published)
+    message = (
+        rf"Docs (will soon be available at|published to) {node.url}/docs/seed-1\.0\.0\.tar\.gz"
+    )
+    assert re.search(message, published)
     release = node.request("GET", "/api/packages/seed/releases/1.0.0").json()
     assert release["has_docs"] is True
     assert release["meta"] == {"app": "seed", "build_tools": ["mix"], "elixir": None}
     assert release["publisher"]["username"] == "mara"
-    told = read_package(node.request("GET", "/repo/packages/sprout").body, node.public_key())
-    dependencies = [(each.package, each.requirement) for each in told.releases[0].dependencies]
+    entry = read_package(node.request("GET", "/repo/packages/sprout").body, node.public_key())
+    dependencies = [(each.package, each.requirement) for each in entry.releases[0].dependencies]
     assert dependencies == [("seed", "~> 1.0")]
 
 
@@ -169,10 +171,10 @@ def test_a_private_package_cannot_be_fetched_without_a_key(
 def test_another_fingerprint_is_refused_by_the_client(
     node: RunningNode, bench: Bench, tmp_path: Path
 ) -> None:
-    wrong = "SHA256:" + "A" * 43
+    invalid = "SHA256:" + "A" * 43
     stranger = Mix(tmp_path / "home")
     output = stranger.try_run(
-        tmp_path, "hex.repo", "add", "hub", node.url, "--fetch-public-key", wrong
+        tmp_path, "hex.repo", "add", "hub", node.url, "--fetch-public-key", invalid
     )
     assert output.code != 0
     assert "Public key fingerprint mismatch" in output.text

@@ -74,8 +74,8 @@ def test_organization_keys_are_created_listed_and_revoked(
 ) -> None:
     node.create_organization("forest", admin="mara")
     key = ("hex.organization", "key", "forest")
-    made = developer.run(tmp_path, *key, "generate", "--key-name", "ci")
-    (secret,) = re.findall(r"\b[0-9a-f]{32}\b", made)
+    created = developer.run(tmp_path, *key, "generate", "--key-name", "ci")
+    (secret,) = re.findall(r"\b[0-9a-f]{32}\b", created)
     assert node.request("GET", "/repos/forest/names", key=secret).status == 200
     assert "ci" in developer.run(tmp_path, *key, "list")
     developer.run(tmp_path, *key, "revoke", "ci")
@@ -99,13 +99,13 @@ def test_a_package_is_published_for_an_organization_that_becomes_its_owner(
     """The two steps of the client: publish as oneself, then transfer."""
     node.create_organization("grove", admin="mara")
     node.must_publish(tarball("holly", "1.0.0", {"a": b"1"}), mara)
-    answer = node.request(
+    response = node.request(
         "PUT",
         "/api/repos/hexpm/packages/holly/owners/grove",
         key=mara,
         body=b'{"level": "full", "transfer": true}',
         headers={"content-type": "application/json"},
     )
-    assert answer.status == 204
+    assert response.status == 204
     owners = node.request("GET", "/api/packages/holly/owners").json()
     assert [owner["username"] for owner in owners] == ["grove"]

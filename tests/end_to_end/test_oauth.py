@@ -17,7 +17,7 @@ import pytest
 from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
-from tests.support.node import PASSWORD, Answer, RunningNode
+from tests.support.node import PASSWORD, Response, RunningNode
 from tests.support.packages import tarball
 
 GLEAM = "877731e8-cb88-45e1-9b84-9214de7da421"
@@ -40,8 +40,8 @@ class Account:
     def let_in(self, address: str) -> None:
         """Open the address that a client shows, and agree to everything."""
         page = self.browser.get(address)
-        asked = self.browser.submit(page, "/oauth/device")
-        done = self.browser.submit(asked, "/oauth/device/authorize", decision="approve")
+        response = self.browser.submit(page, "/oauth/device")
+        done = self.browser.submit(response, "/oauth/device/authorize", decision="approve")
         assert b"Device authorized" in done.body, done.body
 
 
@@ -64,7 +64,7 @@ def create_account(node: RunningNode, name: str) -> Account:
     return Account(browser, secret)
 
 
-def post(node: RunningNode, path: str, fields: dict[str, Any], **headers: str) -> Answer:
+def post(node: RunningNode, path: str, fields: dict[str, Any], **headers: str) -> Response:
     """A POST of JSON, as Gleam sends it."""
     sent = {"content-type": "application/json", "accept": "application/json"} | headers
     return node.request("POST", path, body=json.dumps(fields).encode(), headers=sent)
@@ -140,8 +140,10 @@ class TestMix:
         self, signed_in: Mix, account: Account, tmp_path: Path
     ) -> None:
         mix = signed_in.extended({"HEX_OTP": account.code})
-        made = mix.run(tmp_path, "hex.organization", "key", "acme", "generate", "--key-name", "ci")
-        (key,) = re.findall(r"\b[0-9a-f]{32}\b", made)
+        created = mix.run(
+            tmp_path, "hex.organization", "key", "acme", "generate", "--key-name", "ci"
+        )
+        (key,) = re.findall(r"\b[0-9a-f]{32}\b", created)
         mix.run(tmp_path, "hex.organization", "auth", "acme", "--key", key)
         assert "acme" in mix.run(tmp_path, "hex.organization", "list")
         mix.run(tmp_path, "hex.organization", "deauth", "acme")
@@ -149,14 +151,14 @@ class TestMix:
     def test_signing_out_revokes_the_tokens(
         self, node: RunningNode, signed_in: Mix, account: Account, tmp_path: Path
     ) -> None:
-        kept = (signed_in.hex_home / "hex.config").read_text()
-        found = re.search(r'access_token\W+<<((?:"[^"]*"\s*)+)>>', kept)
-        assert found, kept
+        stored = (signed_in.hex_home / "hex.config").read_text()
+        found = re.search(r'access_token\W+<<((?:"[^"]*"\s*)+)>>', stored)
+        assert found, stored
         token = "".join(re.findall(r'"([^"]*)"', found[1]))
         assert node.request("GET", "/api/users/me", key=f"Bearer {token}").status == 200
         signed_in.run(tmp_path, "hex.user", "deauth")
-        answer = node.request("GET", "/api/users/me", key=f"Bearer {token}")
-        assert answer.status == 401
+        response = node.request("GET", "/api/users/me", key=f"Bearer {token}")
+        assert response.status == 401
 
 
 # Gleam, by its requests
@@ -165,18 +167,18 @@ class TestMix:
 @pytest.fixture
 def gleam(node: RunningNode, account: Account) -> dict[str, Any]:
     """The tokens of a Gleam client that was let in."""
-    asked = post(
+    authorization = post(
         node,
         "/api/oauth/device_authorization",
         {"client_id": GLEAM, "scope": "api:write", "name": "Gleam (host)"},
     ).json()
-    poll = {"grant_type": DEVICE, "client_id": GLEAM, "device_code": asked["device_code"]}
+    poll = {"grant_type": DEVICE, "client_id": GLEAM, "device_code": authorization["device_code"]}
     waiting = post(node, "/api/oauth/token", poll)
     assert (waiting.status, waiting.json()["error"]) == (400, "authorization_pending")
-    account.let_in(asked["verification_uri_complete"])
-    answer = post(node, "/api/oauth/token", poll)
-    assert answer.status == 200
-    tokens: dict[str, Any] = answer.json()
+    account.let_in(authorization["verification_uri_complete"])
+    response = post(node, "/api/oauth/token", poll)
+    assert response.status == 200
+    tokens: dict[str, Any] = response.json()
     return tokens
 
 
@@ -190,8 +192,8 @@ def test_gleam_publishes_with_a_code_given_up_front(
         "accept": "application/json",
     }
     package = tarball("wibble", "1.0.0", {"gleam.toml": b""})
-    answer = node.request("POST", "/api/publish?replace=false", body=package, headers=headers)
-    assert answer.status == 201, answer.body
+    response = node.request("POST", "/api/publish?replace=false", body=package, headers=headers)
+    assert response.status == 201, response.body
 
 
 def test_gleam_refreshes_and_revokes_by_hash(
@@ -232,9 +234,9 @@ def test_an_exchanged_key_fetches_and_survives_a_restart(
         "scope": "repositories",
         "name": "ci",
     }
-    made = post(node, "/api/oauth/token", fields)
-    assert made.status == 200
-    bearer = f"Bearer {made.json()['access_token']}"
+    created = post(node, "/api/oauth/token", fields)
+    assert created.status == 200
+    bearer = f"Bearer {created.json()['access_token']}"
     assert node.request("GET", "/repos/acme/names", key=bearer).status == 200
     node.stop()
     node.restart()
@@ -272,7 +274,7 @@ def test_rebar3_signs_in_with_a_device_code(node, account, tmp_path):
 
 
 def test_the_operator_creates_lists_and_removes_clients(node: RunningNode) -> None:
-    made = node.command(
+    created = node.command(
         "client",
         "create",
         "Build server",
@@ -282,14 +284,14 @@ def test_the_operator_creates_lists_and_removes_clients(node: RunningNode) -> No
         "api:read",
         "--confidential",
     )
-    client_id = made.split()[1]
-    assert "client_secret " in made
+    client_id = created.split()[1]
+    assert "client_secret " in created
     listed = node.command("client", "list")
     assert client_id in listed
     assert "Hex CLI" in listed
-    wrong = ["client", "create", "x", "--scope", "api:read", "--redirect-uri"]
-    assert node.try_command(*wrong, "http://evil.example/").code == 5
-    assert node.try_command(*wrong, "https://ci.example/#x").code == 5
+    invalid = ["client", "create", "x", "--scope", "api:read", "--redirect-uri"]
+    assert node.try_command(*invalid, "http://evil.example/").code == 5
+    assert node.try_command(*invalid, "https://ci.example/#x").code == 5
     node.command("client", "remove", client_id)
     assert client_id not in node.command("client", "list")
     assert node.try_command("client", "remove", client_id).code == 3

@@ -48,8 +48,8 @@ def test_a_member_repairs_a_corrupt_object_from_a_peer(tmp_path: Path) -> None:
         victim.start()
         members.wait_until_healthy()
         for _ in range(2):
-            answer = victim.request("GET", "/tarballs/one-1.0.0.tar")
-            assert (answer.status, answer.body) == (200, package("one"))
+            response = victim.request("GET", "/tarballs/one-1.0.0.tar")
+            assert (response.status, response.body) == (200, package("one"))
         assert path.read_bytes() == package("one")
         assert counted(victim, "hexhub_storage_repaired_total") == 1
         assert counted(victim, "hexhub_storage_damaged") == 0
@@ -88,8 +88,8 @@ def test_a_single_node_reports_and_never_serves_a_corrupt_object_until_it_is_res
         path = stored(node.environment["DATA_DIR"], package("one"))
         flip(path)
         node.restart()
-        answer = node.request("GET", "/tarballs/one-1.0.0.tar")
-        assert answer.status == 503
+        response = node.request("GET", "/tarballs/one-1.0.0.tar")
+        assert response.status == 503
         assert counted(node, "hexhub_storage_damaged") == 1
         health = node.request("GET", "/health").json()
         assert not health["parts"]["storage"]["ok"]

@@ -40,7 +40,7 @@ async def test_a_deprovisioned_user_is_rejected_by_every_node_immediately(
                 key = one.create_key("mara", "api")
                 token = json.loads(one.command("sso", "scim-token", "--json"))["token"]
 
-                def tell(method, path, value):
+                def scim_request(method, path, value):
                     headers = {"Authorization": f"Bearer {token}", "Content-Type": SCIM}
                     body = json.dumps(value).encode()
                     return two.request(method, f"/scim/v2{path}", body=body, headers=headers)
@@ -48,13 +48,13 @@ async def test_a_deprovisioned_user_is_rejected_by_every_node_immediately(
                 def switch(on):
                     operation = {"op": "replace", "value": {"active": on}}
                     value = {"schemas": [PATCH], "Operations": [operation]}
-                    assert tell("PATCH", f"/Users/{id}", value).status == 204
+                    assert scim_request("PATCH", f"/Users/{id}", value).status == 204
 
-                made = tell(
+                created = scim_request(
                     "POST", "/Users", {"schemas": [USER], "userName": "m", "externalId": "mara"}
                 )
-                assert made.status == 201, made.body
-                id = made.json()["id"]
+                assert created.status == 201, created.body
+                id = created.json()["id"]
                 assert three.request("GET", "/api/users/me", key=key).status == 200
                 assert await signed_in()
                 switch(False)

@@ -30,7 +30,7 @@ def test_documented_installation_and_storage_commands_work(
     tmp_path: Path, bucket: Mapping[str, str]
 ) -> None:
     node = RunningNode(tmp_path, {**bucket, "STORAGE_TYPE": "local"})
-    said = {}
+    result = {}
     try:
         node.create_user("mara")
         node.must_publish(package("one"), node.create_key("mara", "api"))
@@ -40,12 +40,12 @@ def test_documented_installation_and_storage_commands_work(
                 continue
             output = node.try_command(*shlex.split(line)[1:])
             assert output.code == 0 or line == "hexhub doctor", (line, output)
-            said[line] = output.stdout
-        assert said["hexhub health ready"] == "ok\n"
-        assert "bad" not in said["hexhub doctor"].split(), said["hexhub doctor"]
-        assert said["hexhub doctor client"].startswith("#!/bin/sh")
-        assert ", 1 copied" in said["hexhub storage migrate --to s3"]
-        assert "bytes on disk before" in said["hexhub compact"]
+            result[line] = output.stdout
+        assert result["hexhub health ready"] == "ok\n"
+        assert "bad" not in result["hexhub doctor"].split(), result["hexhub doctor"]
+        assert result["hexhub doctor client"].startswith("#!/bin/sh")
+        assert ", 1 copied" in result["hexhub storage migrate --to s3"]
+        assert "bytes on disk before" in result["hexhub compact"]
         # The end of moving to the bucket, as the page says it.
         assert node.stop() == 0
         assert "1 already present, 0 copied" in node.command("storage", "migrate", "--to", "s3")

@@ -22,7 +22,7 @@ from tests.support.polling import until
 OUTAGE_S = 60.0
 
 
-class Way:
+class TcpProxy:
     """TCP to another port, which can be closed: who is connected is cut off, nobody gets in."""
 
     def __init__(self, port: int) -> None:
@@ -77,7 +77,7 @@ class Way:
 def test_nothing_is_lost_or_partially_published_during_an_s3_outage(
     tmp_path: Path, bucket: Mapping[str, str], kind: str
 ) -> None:
-    way = Way(int(bucket["AWS_S3_PORT"]))
+    way = TcpProxy(int(bucket["AWS_S3_PORT"]))
     way.open()
     settings = {**bucket, "AWS_S3_PORT": str(way.port), "STORAGE_TYPE": kind}
     node = RunningNode(tmp_path, {**settings, "RATE_LIMITS": "false"})
@@ -94,20 +94,20 @@ def test_nothing_is_lost_or_partially_published_during_an_s3_outage(
             number = 0
             while not stop.is_set():
                 name = f"p{worker}_{number}"
-                answer = node.publish(package(name), key)
-                assert answer.status in (201, 503), answer
-                if answer.status == 503:
-                    assert int(answer.headers["retry-after"]) > 0
-                (published if answer.status == 201 else refused).append(name)
+                response = node.publish(package(name), key)
+                assert response.status in (201, 503), response
+                if response.status == 503:
+                    assert int(response.headers["retry-after"]) > 0
+                (published if response.status == 201 else refused).append(name)
                 number += 1
                 time.sleep(0.1)
 
         def fetch() -> None:
             while not stop.is_set():
                 assert node.request("GET", "/packages/one").status == 200
-                answer = node.request("GET", "/tarballs/one-1.0.0.tar")
-                fetched[answer.status] += 1
-                assert answer.status == 503 or answer.body == package("one")
+                response = node.request("GET", "/tarballs/one-1.0.0.tar")
+                fetched[response.status] += 1
+                assert response.status == 503 or response.body == package("one")
                 time.sleep(0.05)
 
         with ThreadPoolExecutor(6) as threads:

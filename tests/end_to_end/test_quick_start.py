@@ -60,9 +60,9 @@ def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> No
         greeted = machine.run(start)
         assert len(greeted.splitlines()) <= 12, greeted
         assert greeted.count("/first-run?token=") == 1
-        said = paste(machine, shell, PRIVATE + "\nls deps/my_package && cat mix.lock")
-        assert "mix.exs" in said
-        assert '{:hex, :my_package, "0.1.0"' in said
+        output = paste(machine, shell, PRIVATE + "\nls deps/my_package && cat mix.lock")
+        assert "mix.exs" in output
+        assert '{:hex, :my_package, "0.1.0"' in output
         assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
         machine.run("./scripts/cluster.sh stop")
@@ -131,15 +131,15 @@ def test_the_quick_start_works_from_an_installed_package(program: Path, tmp_path
     lines = "".join(line for line in PRIVATE.splitlines(keepends=True) if "$PWD" not in line)
     serve = f"hexhub serve >serve.log 2>&1 &\n{SERVED}\n"
     data = tmp_path / "home" / ".local" / "share" / "hexhub"
-    said = machine.run(f"{serve}{lines}\ncat mix.lock; kill %1; wait %1")
-    assert '{:hex, :my_package, "0.1.0"' in said
+    printed = machine.run(f"{serve}{lines}\ncat mix.lock; kill %1; wait %1")
+    assert '{:hex, :my_package, "0.1.0"' in printed
     assert sorted(os.listdir(tmp_path / "empty")) == ["serve.log"]
     assert (data / "hex_hub1" / "cluster").is_dir()
     # Started again, from elsewhere: the same hub.
     (tmp_path / "elsewhere").mkdir()
     machine.directory = tmp_path / "elsewhere"
-    said = machine.run(f"{serve}hexhub org list\nkill %1; wait %1")
-    assert "acme" in said
+    printed = machine.run(f"{serve}hexhub org list\nkill %1; wait %1")
+    assert "acme" in printed
     output = machine.try_run("hexhub user list")
     assert output.code == 6
     assert "start one with `hexhub serve`" in output.stderr

@@ -100,8 +100,8 @@ def test_the_registry_lists_optional_and_renamed_dependencies(node: RunningNode)
     trunk = read_package(node.request("GET", "/repo/packages/trunk").body, node.public_key())
     assert (trunk.name, trunk.repository) == ("trunk", "hexpm")
     (release,) = trunk.releases
-    told = {each.package: each for each in release.dependencies}
-    assert {name: (each.app, each.optional) for name, each in told.items()} == {
+    reported = {each.package: each for each in release.dependencies}
+    assert {name: (each.app, each.optional) for name, each in reported.items()} == {
         "bough": (None, False),
         "leaf_fork": ("leaf", False),
         "moss": (None, True),

@@ -35,11 +35,11 @@ def _package(name: str, version: str = "1.0.0") -> bytes:
 
 
 def test_user_auth_creates_three_keys_with_the_password(node: RunningNode, mara: str) -> None:
-    made = Rebar3Hex(node, basic("mara")).create_key("laptop", ("api", None))
-    assert made.status == 201
-    assert made.headers["location"] == "/api/keys/laptop"
-    assert made.field("name") == "laptop"
-    secret = made.field("secret")
+    instance = Rebar3Hex(node, basic("mara")).create_key("laptop", ("api", None))
+    assert instance.status == 201
+    assert instance.headers["location"] == "/api/keys/laptop"
+    assert instance.field("name") == "laptop"
+    secret = instance.field("secret")
     assert isinstance(secret, str)
     with_key = Rebar3Hex(node, secret)
     assert with_key.create_key("laptop-api-read", ("api", "read")).status == 201
@@ -95,8 +95,8 @@ def test_a_release_is_uploaded_after_100_continue(node: RunningNode, plugin: Reb
     assert reply.field("html_url") == node.url + "/packages/acorn/1.0.0"
     assert reply.field("meta", "app") == "acorn"
     assert node.request("GET", "/repo/tarballs/acorn-1.0.0.tar").body == package
-    told = read_package(node.request("GET", "/repo/packages/acorn").body, node.public_key())
-    assert [each.outer_checksum for each in told.releases] == [reply.field("checksum")]
+    entry = read_package(node.request("GET", "/repo/packages/acorn").body, node.public_key())
+    assert [each.outer_checksum for each in entry.releases] == [reply.field("checksum")]
 
 
 def test_an_existing_release_is_replaced_only_with_the_replace_flag(
@@ -209,10 +209,10 @@ def test_a_release_of_an_organization_is_published_and_reverted_there(
     plugin.must_publish("ivy", _package("ivy"), acme)
     assert node.request("GET", "/api/packages/ivy").status == 404
     reader = node.create_key("mara", "repository:acme", name="ivy-reader")
-    told = read_package(
+    entry = read_package(
         node.request("GET", "/repos/acme/packages/ivy", key=reader).body, node.public_key()
     )
-    assert (told.repository, told.name) == ("acme", "ivy")
+    assert (entry.repository, entry.name) == ("acme", "ivy")
     assert plugin.call("DELETE", "/repos/acme/packages/ivy/releases/1.0.0").status == 204
     assert node.request("GET", "/repos/acme/packages/ivy", key=reader).status == 404
 
@@ -260,8 +260,8 @@ def test_owners_are_added_listed_and_removed(node: RunningNode, plugin: Rebar3He
     assert (added.status, added.term) == (204, None)
     owners = plugin.call("GET", "/packages/oak/owners").term
     assert isinstance(owners, list)
-    told = [(each["username"], each["level"]) for each in owners if isinstance(each, dict)]
-    assert told == [("mara", "full"), ("olive", "maintainer")]
+    reported = [(each["username"], each["level"]) for each in owners if isinstance(each, dict)]
+    assert reported == [("mara", "full"), ("olive", "maintainer")]
     assert plugin.call("DELETE", "/packages/oak/owners/olive").status == 204
     last = plugin.call("DELETE", "/packages/oak/owners/mara")
     assert last.status == 422
@@ -271,9 +271,9 @@ def test_owners_are_added_listed_and_removed(node: RunningNode, plugin: Rebar3He
 def test_a_release_is_retired_and_unretired(node: RunningNode, plugin: Rebar3Hex) -> None:
     plugin.must_publish("pine", _package("pine"))
     path = "/packages/pine/releases/1.0.0/retire"
-    wrong = plugin.call("POST", path, {"reason": "boring", "message": ""})
-    assert wrong.status == 422
-    assert wrong.field("errors") == {"retirement": {"reason": "is invalid"}}
+    rejected = plugin.call("POST", path, {"reason": "boring", "message": ""})
+    assert rejected.status == 422
+    assert rejected.field("errors") == {"retirement": {"reason": "is invalid"}}
     retired = plugin.call("POST", path, {"reason": "security", "message": "use oak"})
     assert (retired.status, retired.term) == (204, None)
     assert _retired(node, "pine")
@@ -314,9 +314,9 @@ def test_an_organization_has_keys_of_its_own(
     node: RunningNode, plugin: Rebar3Hex, acme: str
 ) -> None:
     wanted: Term = {"domain": "repository", "resource": "acme"}
-    made = plugin.call("POST", "/orgs/acme/keys", {"name": "ci", "permissions": [wanted]})
-    assert made.status == 201
-    secret = made.field("secret")
+    created = plugin.call("POST", "/orgs/acme/keys", {"name": "ci", "permissions": [wanted]})
+    assert created.status == 201
+    secret = created.field("secret")
     assert isinstance(secret, str)
     plugin.must_publish("rowan", _package("rowan"), acme)
     assert node.request("GET", "/repos/acme/packages/rowan", key=secret).status == 200

@@ -20,7 +20,7 @@ import pytest
 import yaml
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.between import Between, between
+from tests.end_to_end.between import UpstreamProxy, upstream_proxy
 from tests.end_to_end.clean import Builds, Checkout, Machine, blocks
 from tests.end_to_end.mix import mix_home, require_mix
 from tests.end_to_end.rebar3 import Repository, require_rebar3
@@ -48,7 +48,7 @@ class Lab:
 
     upstream: RunningNode
     upstream_key: str
-    way: Between
+    way: UpstreamProxy
     builds: Builds
     folder: Path
     hosts: Path
@@ -113,7 +113,7 @@ def _lab(factory: pytest.TempPathFactory, folder: Path, hosts: Path) -> Iterator
         elm = tarball("elm", "1.0.0", mix_project("elm", "1.0.0"), build_tools=["mix"])
         upstream.must_publish(elm, key)
         upstream.must_publish(tarball("trunk", "1.0.0", rebar3_project("trunk", "1.0.0")), key)
-        with between(upstream.port) as way:
+        with upstream_proxy(upstream.port) as way:
             builds = Builds()
             way.files |= builds.files
             yield Lab(upstream, upstream.public_key(), way, builds, folder, hosts)

@@ -28,11 +28,11 @@ def may_sign_up(node: RunningNode) -> bool:
     name = f"zoe{next(numbers)}"
     body = {"username": name, "email": f"{name}@example.org", "password": "a good password"}
     headers = {"content-type": "application/json"}
-    answer = node.request("POST", "/api/users", body=json.dumps(body).encode(), headers=headers)
-    return answer.status == 201
+    response = node.request("POST", "/api/users", body=json.dumps(body).encode(), headers=headers)
+    return response.status == 201
 
 
-def taken_up(node: RunningNode) -> list[list[str]]:
+def reloaded_settings(node: RunningNode) -> list[list[str]]:
     """What each reload changed, by the log."""
     lines = [line for line in node.log_text().splitlines() if line.startswith("{")]
     events = [json.loads(line) for line in lines]
@@ -60,5 +60,7 @@ def test_a_changed_settings_file_is_reloaded_without_a_restart(
 
     file.write_text('registration = "closed"\n')
     node.process.send_signal(signal.SIGHUP)
-    until(lambda: taken_up(node) == [["REGISTRATION"], ["REGISTRATION"]], "the second reload")
+    until(
+        lambda: reloaded_settings(node) == [["REGISTRATION"], ["REGISTRATION"]], "the second reload"
+    )
     assert not may_sign_up(node)

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from tests.hexhub.packages import package
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
@@ -146,18 +146,18 @@ def test_shutdown_under_load_fails_no_accepted_request(
                     }
                     connection.request("POST", "/api/publish", package(name), headers)
                 response = connection.getresponse()
-                said = response.read()
+                output = response.read()
                 if response.status == 201:
                     published.append(name)
                 elif response.status != 200:
-                    failures.append(f"{response.status} {said[:200]!r}")
+                    failures.append(f"{response.status} {output[:200]!r}")
                 served += 1
             except (OSError, http.client.HTTPException) as error:
                 failures.append(f"{worker}: {error!r}")
             finally:
                 connection.close()
 
-    def kept(worker: int) -> None:
+    def keep_alive_client(worker: int) -> None:
         """As HTTP/1.1 has it: what was told that it is the last answer begins anew."""
         while True:
             connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=30)
@@ -171,16 +171,16 @@ def test_shutdown_under_load_fails_no_accepted_request(
                     connection.request("GET", "/tarballs/one-1.0.0.tar")
                     response = connection.getresponse()
                     last = response.headers.get("connection") == "close"
-                    said = response.read()
-                    if said != package("one"):
-                        failures.append(f"{response.status} {said[:200]!r}")
+                    output = response.read()
+                    if output != package("one"):
+                        failures.append(f"{response.status} {output[:200]!r}")
             except (OSError, http.client.HTTPException) as error:
                 failures.append(f"kept {worker}: {error!r}")
             finally:
                 connection.close()
 
     with ThreadPoolExecutor(16) as threads:
-        work = [threads.submit(kept if n % 4 == 3 else fresh, n) for n in range(16)]
+        work = [threads.submit(keep_alive_client if n % 4 == 3 else fresh, n) for n in range(16)]
         until(lambda: served > 200, "200 responses")
         stopping.set()
         node.process.send_signal(signal.SIGTERM)
@@ -204,7 +204,7 @@ def with_descriptors(node: RunningNode, count: int) -> None:
     """Let this process and the node have so many open files."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard != resource.RLIM_INFINITY and hard < count:
-        cannot("too few descriptors are allowed here")
+        skip_or_fail("too few descriptors are allowed here")
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, count), hard))
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (count, hard))
 
@@ -304,11 +304,11 @@ def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> N
     """Who is connected is served meanwhile, and afterwards everything works as before."""
     key = node.create_key("mara", "api")
     node.must_publish(package("one"), key)
-    kept = http.client.HTTPConnection("127.0.0.1", node.port, timeout=30)
+    keep_alive = http.client.HTTPConnection("127.0.0.1", node.port, timeout=30)
 
     def still_served() -> bool:
-        kept.request("GET", "/tarballs/one-1.0.0.tar")
-        return kept.getresponse().read() == package("one")
+        keep_alive.request("GET", "/tarballs/one-1.0.0.tar")
+        return keep_alive.getresponse().read() == package("one")
 
     assert still_served()
     used = len(list(Path(f"/proc/{node.process.pid}/fd").iterdir()))
@@ -335,7 +335,7 @@ def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> N
 
     until(answers, "the node responds again")
     node.must_publish(package("two"), key)
-    kept.close()
+    keep_alive.close()
 
 
 def test_a_kill_during_compaction_loses_no_data(

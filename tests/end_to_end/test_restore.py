@@ -130,8 +130,8 @@ def test_root_secret_rotation_keeps_client_keys_valid(tmp_path: Path) -> None:
         members.wait_until_healthy()
         key = fill(members.leader)
         fingerprint = members.leader.fingerprint()
-        said = members.leader.command("secret", "rotate", "--to-file", str(new), "--yes")
-        assert "restart every node" in said
+        output = members.leader.command("secret", "rotate", "--to-file", str(new), "--yes")
+        assert "restart every node" in output
         check(members.nodes[0], key, fingerprint)  # until then they go on with the old one
         assert members.stop() == [0, 0, 0]
         refused = members.nodes[0].try_command("serve")
@@ -152,11 +152,11 @@ def test_root_secret_rotation_keeps_client_keys_valid(tmp_path: Path) -> None:
 def bucket() -> Iterator[Mapping[str, str]]:
     """The settings of a node that keeps its objects in a bucket."""
     with buckets.server() as server:
-        made = asyncio.run(buckets.make_bucket(server))
+        created = asyncio.run(buckets.make_bucket(server))
         host, _, port = server.removeprefix("http://").partition(":")
         yield {
             "STORAGE_TYPE": "s3",
-            "S3_BUCKET": made.name,
+            "S3_BUCKET": created.name,
             "AWS_S3_HOST": host,
             "AWS_S3_PORT": port,
             "AWS_S3_SCHEME": "http",
@@ -213,12 +213,12 @@ def test_a_running_node_creates_scheduled_backups_and_prunes_the_oldest(
             lambda: node.try_command("backup", "run").code == 0 and not oldest.exists(),
             "the oldest backup is pruned",
         )
-        _, made = sorted(folder.glob("*.tar.gz"))
-        header, wrapped = read.read_header(made)
+        _, created = sorted(folder.glob("*.tar.gz"))
+        header, wrapped = read.read_header(created)
         root = read.decrypt_root_secret(header, wrapped, phrase.read_text().strip())
         assert root is not None
         read.verify_root_secret(header, root)
-        assert read.verify(made).header.fingerprint == node.fingerprint()
+        assert read.verify(created).header.fingerprint == node.fingerprint()
         metrics = node.request("GET", "/metrics").body.decode()
         assert "hexhub_backup_last_success_timestamp_seconds" in metrics
     finally:

@@ -71,8 +71,8 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
     file.write_bytes(node.request("GET", "/repos/acme/tarballs/core-1.0.0.tar", key=reader).body)
     node.environment["HEX_API_KEY"] = reader
     verify = ("verify", str(file), "--hub", node.url, "--organization", "acme", "--json")
-    said = json.loads(node.command(*verify, "--fingerprint", node.fingerprint()))
-    assert said["built_from"].endswith("at 3f2c1a9e5b")
+    result = json.loads(node.command(*verify, "--fingerprint", node.fingerprint()))
+    assert result["built_from"].endswith("at 3f2c1a9e5b")
     file.write_bytes(tarball("core", "1.0.0", mix_project("core", "1.0.0")))
     changed = node.try_command(*verify)
     assert changed.code == 1

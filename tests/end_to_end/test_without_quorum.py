@@ -43,7 +43,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
         members.stop()
 
 
-def left_alone(members: Members, name: str) -> MemberNode:
+def stop_other_members(members: Members, name: str) -> MemberNode:
     """This node, when it knows that the others are gone."""
     for node in members:
         if node.name != name:
@@ -62,14 +62,14 @@ def test_reads_use_stale_permissions_and_writes_are_rejected(three: Members) -> 
     late = first.create_key("mara", "api", name="late")
     browser = Person(first)
     assert browser.sign_in("mara", PASSWORD).status == 200
-    node = left_alone(three, "hub1")
+    node = stop_other_members(three, "hub1")
     for _ in range(2):
         assert node.request("GET", FETCHED, key=api).body == package("inner")
         assert node.request("GET", "/api/repos/acme/packages/inner", key=api).status == 200
         assert node.request("GET", FETCHED).status == 404
         for path in (FETCHED, "/api/repos/acme/packages/inner"):
-            answer = node.request("GET", path, key=UNKNOWN)
-            assert (answer.status, "retry-after" in answer.headers) == (503, True), path
+            response = node.request("GET", path, key=UNKNOWN)
+            assert (response.status, "retry-after" in response.headers) == (503, True), path
         for path in ("/api/keys", "/api/users/me", "/api/orgs/acme/members", "/api/auth"):
             assert node.request("GET", path, key=api).status == 503, path
         assert node.request("POST", "/api/publish", key=api, body=package("new")).status == 503
@@ -100,18 +100,20 @@ def test_a_revocation_lists_members_with_stale_permissions(three: Members) -> No
     key = node.create_key("mara", "api", name="stays")
     node.create_key("mara", "api", name="goes")
     node.create_key("mara", "api", name="goes too")
-    answer = node.request("DELETE", "/api/keys/goes", key=key)
-    assert (answer.status, answer.headers.get("x-hex-message")) == (200, None)
+    response = node.request("DELETE", "/api/keys/goes", key=key)
+    assert (response.status, response.headers.get("x-hex-message")) == (200, None)
     lost.kill()
-    answer = node.request("DELETE", "/api/keys/goes%20too", key=key)
-    assert answer.status == 200
-    assert "may still apply the old permissions: hub2 (until 20" in answer.headers["x-hex-message"]
+    response = node.request("DELETE", "/api/keys/goes%20too", key=key)
+    assert response.status == 200
+    assert (
+        "may still apply the old permissions: hub2 (until 20" in response.headers["x-hex-message"]
+    )
     lost.start()
     three.wait_until_healthy()
 
 
 def test_private_reads_are_rejected_when_stale_permissions_are_disabled(three: Members) -> None:
     key = three.nodes[0].create_key("mara", "api", name="reader")
-    node = left_alone(three, "hub3")
+    node = stop_other_members(three, "hub3")
     assert node.request("GET", FETCHED, key=key).status == 503
     assert node.request("GET", "/help").status == 200

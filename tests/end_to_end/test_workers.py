@@ -45,7 +45,7 @@ def children(node: RunningNode) -> set[int]:
     return found
 
 
-def gone(pids: set[int]) -> bool:
+def wait_for_exit(pids: set[int]) -> bool:
     """Wait until these processes have exited."""
     return until(
         lambda: not any(Path(f"/proc/{pid}/cmdline").exists() and _runs(pid) for pid in pids),
@@ -67,11 +67,11 @@ def hold(node: RunningNode, connections: int) -> list[http.client.HTTPConnection
     ]
     for _ in range(4):
         for each in held:
-            ask(each)
+            fetch_request_id(each)
     return held
 
 
-def ask(connection: http.client.HTTPConnection) -> str:
+def fetch_request_id(connection: http.client.HTTPConnection) -> str:
     """The request id of an answer that was good."""
     connection.request("GET", "/packages/acorn")
     response = connection.getresponse()
@@ -82,7 +82,7 @@ def ask(connection: http.client.HTTPConnection) -> str:
 
 def test_all_processes_serve_log_and_reload(node: RunningNode) -> None:
     held = hold(node, 40)
-    ids = {ask(each) for each in held for _ in range(5)}
+    ids = {fetch_request_id(each) for each in held for _ in range(5)}
     text = node.request("GET", "/metrics").body.decode()
     assert "hexhub_readers 2.0" in text
     kind = '{method="GET",route="/packages/{name}",status="200"}'
@@ -90,9 +90,9 @@ def test_all_processes_serve_log_and_reload(node: RunningNode) -> None:
     before = children(node)
     assert len(before) == 2
     os.kill(node.process.pid, signal.SIGHUP)
-    assert gone(before)
+    assert wait_for_exit(before)
     for each in held:  # none of them was lost
-        ids.add(ask(each))
+        ids.add(fetch_request_id(each))
         each.close()
     assert node.stop() == 0  # with this the last lines are written
     lines = [json.loads(line) for line in node.log_text().splitlines() if line.startswith("{")]
@@ -104,7 +104,7 @@ def test_a_signal_stops_all_processes(node: RunningNode) -> None:
     held = hold(node, 10)
     readers = children(node)
     assert node.stop() == 0
-    assert gone(readers)
+    assert wait_for_exit(readers)
     for each in held:
         each.close()
 
@@ -113,7 +113,7 @@ def test_readers_do_not_outlive_a_crash(node: RunningNode) -> None:
     readers = children(node)
     assert len(readers) == 2
     node.kill()
-    assert gone(readers)
+    assert wait_for_exit(readers)
     node.restart()
     assert node.request("GET", "/packages/acorn").status == 200
     assert "Traceback" not in node.log_text()

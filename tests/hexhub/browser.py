@@ -10,7 +10,7 @@ from urllib.parse import urlencode, urljoin
 
 from multidict import MultiMapping
 
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 
 FORM = "application/x-www-form-urlencoded"
 AGENT = "Mozilla/5.0 (X11; Linux x86_64) test"
@@ -59,7 +59,7 @@ class Page:
     """An answer, as a person sees it."""
 
     address: str
-    answer: Answer
+    answer: Response
 
     @property
     def status(self) -> int:
@@ -134,14 +134,14 @@ class Browser:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
         if data is not None:
             headers["Content-Type"] = FORM
-        answer = await self._asks.request(method, address, data=data, headers=headers)
-        self._keep(answer)
-        return Page(address, answer)
+        response = await self._asks.request(method, address, data=data, headers=headers)
+        self._keep(response)
+        return Page(address, response)
 
-    def _keep(self, answer: Answer) -> None:
+    def _keep(self, response: Response) -> None:
         """Take the cookies of an answer, as a browser does."""
-        assert isinstance(answer.headers, MultiMapping)
-        self.set_cookies = list(answer.headers.getall("Set-Cookie", []))
+        assert isinstance(response.headers, MultiMapping)
+        self.set_cookies = list(response.headers.getall("Set-Cookie", []))
         for line in self.set_cookies:
             for name, morsel in SimpleCookie(line).items():
                 if morsel["max-age"] == "0":

@@ -45,14 +45,14 @@ class Faults:
 
 
 @asynccontextmanager
-async def between(target: str) -> AsyncIterator[Faults]:
+async def fault_proxy(target: str) -> AsyncIterator[Faults]:
     """A proxy to `target` that does what its faults say."""
     faults = Faults(target)
     faults.gate.set()
     async with ClientSession(auto_decompress=False) as session:
 
         async def handle(request: BaseRequest) -> StreamResponse:
-            response = await _answer(request, faults, session)
+            response = await _handle(request, faults, session)
             faults.statuses.append((request.path, response.status))
             return response
 
@@ -67,7 +67,7 @@ async def between(target: str) -> AsyncIterator[Faults]:
             await runner.cleanup()
 
 
-async def _answer(request: BaseRequest, faults: Faults, session: ClientSession) -> StreamResponse:
+async def _handle(request: BaseRequest, faults: Faults, session: ClientSession) -> StreamResponse:
     faults.requests[request.path] += 1
     faults.headers.append(dict(request.headers))
     await faults.gate.wait()

@@ -13,7 +13,7 @@ from hexhub.domain.auth import device_codes
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.crypto import sealed
 from hexhub.http import otp
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 
 MIX = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
 GLEAM = "877731e8-cb88-45e1-9b84-9214de7da421"
@@ -22,12 +22,12 @@ DEVICE = "urn:ietf:params:oauth:grant-type:device_code"
 
 async def device(hub: TestHub, scope: str = "api repositories", client: str = MIX) -> Any:
     """What a client gets that asks to be let in."""
-    answer = await hub.nobody.post(
+    response = await hub.nobody.post(
         "/api/oauth/device_authorization",
         {"client_id": client, "scope": scope, "name": "laptop"},
     )
-    assert answer.status == 200, answer.body
-    return answer.value
+    assert response.status == 200, response.body
+    return response.value
 
 
 async def approve(hub: TestHub, name: str, user_code: str, *scopes: str) -> None:
@@ -49,7 +49,7 @@ async def approve(hub: TestHub, name: str, user_code: str, *scopes: str) -> None
     )
 
 
-async def poll(hub: TestHub, device_code: object, client: str = MIX) -> Answer:
+async def poll(hub: TestHub, device_code: object, client: str = MIX) -> Response:
     """Ask for the tokens of a device code."""
     return await hub.nobody.post(
         "/api/oauth/token",
@@ -59,7 +59,7 @@ async def poll(hub: TestHub, device_code: object, client: str = MIX) -> Answer:
 
 async def exchange(hub: TestHub, key: Person, scope: str = "api") -> Any:
     """The token that a key is exchanged for."""
-    answer = await hub.nobody.post(
+    response = await hub.nobody.post(
         "/api/oauth/token",
         {
             "grant_type": "client_credentials",
@@ -68,17 +68,17 @@ async def exchange(hub: TestHub, key: Person, scope: str = "api") -> Any:
             "scope": scope,
         },
     )
-    assert answer.status == 200, answer.body
-    return answer.value
+    assert response.status == 200, response.body
+    return response.value
 
 
-async def let_in(hub: TestHub, name: str, scope: str = "api repositories") -> Any:
+async def authorize_device(hub: TestHub, name: str, scope: str = "api repositories") -> Any:
     """The tokens of a client that this user let in."""
-    asked = await device(hub, scope)
-    await approve(hub, name, asked["user_code"])
-    answer = await poll(hub, asked["device_code"])
-    assert answer.status == 200, answer.body
-    return answer.value
+    authorization = await device(hub, scope)
+    await approve(hub, name, authorization["user_code"])
+    response = await poll(hub, authorization["device_code"])
+    assert response.status == 200, response.body
+    return response.value
 
 
 def bearer(hub: TestHub, name: str, tokens: Any) -> Person:
@@ -86,7 +86,7 @@ def bearer(hub: TestHub, name: str, tokens: Any) -> Person:
     return Person(hub, name, f"Bearer {tokens['access_token']}")
 
 
-async def refresh(hub: TestHub, token: object, client: str = MIX) -> Answer:
+async def refresh(hub: TestHub, token: object, client: str = MIX) -> Response:
     """Ask for new tokens."""
     return await hub.nobody.post(
         "/api/oauth/token",

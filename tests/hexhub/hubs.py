@@ -52,7 +52,7 @@ AGENT = "hex_core/0.19.0 hex/2.5.0 (elixir/1.18.0) (OTP/27) (erts/15.0)"
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A response that was read to its end."""
 
     status: int
@@ -92,7 +92,7 @@ class Person:
         erlang: object = None,
         data: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Ask as this person. `json` or `erlang` is a body in that format, `data` a raw one."""
         sent = {"User-Agent": AGENT}
         if self.authorization is not None:
@@ -118,36 +118,36 @@ class Person:
         ) as response:
             return await _read(response)
 
-    async def head(self, path: str, **headers: str) -> Answer:
+    async def head(self, path: str, **headers: str) -> Response:
         """A HEAD; headers as for `get`."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         return await self.request("HEAD", path, headers=named)
 
-    async def get(self, path: str, **headers: str) -> Answer:
+    async def get(self, path: str, **headers: str) -> Response:
         """A GET; headers as keywords with underscores for dashes."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         return await self.request("GET", path, headers=named)
 
-    async def post(self, path: str, json: object = None, **more: Any) -> Answer:
+    async def post(self, path: str, json: object = None, **more: Any) -> Response:
         return await self.request("POST", path, json=json, **more)
 
-    async def put(self, path: str, json: object = None, **more: Any) -> Answer:
+    async def put(self, path: str, json: object = None, **more: Any) -> Response:
         return await self.request("PUT", path, json=json, **more)
 
-    async def delete(self, path: str, **more: Any) -> Answer:
+    async def delete(self, path: str, **more: Any) -> Response:
         return await self.request("DELETE", path, **more)
 
     async def publish(
         self, tarball: bytes, *, repository: str | None = None, replace: bool | None = None
-    ) -> Answer:
+    ) -> Response:
         """Publish by the route that finds the name in the tarball."""
         prefix = f"/repos/{repository}" if repository else ""
         query = "" if replace is None else f"?replace={str(replace).lower()}"
         return await self.post(f"/api{prefix}/publish{query}", data=tarball)
 
 
-async def _read(response: ClientResponse) -> Answer:
-    return Answer(response.status, response.headers.copy(), await response.read())
+async def _read(response: ClientResponse) -> Response:
+    return Response(response.status, response.headers.copy(), await response.read())
 
 
 class TestHub:
@@ -343,10 +343,10 @@ async def running(
 
 def quiet_log(faults: list[str]) -> Any:
     """A logger that prints nothing, and keeps the errors that nobody foresaw."""
-    return structlog.wrap_logger(structlog.PrintLogger(), processors=[_noting(faults)])
+    return structlog.wrap_logger(structlog.PrintLogger(), processors=[_error_recorder(faults)])
 
 
-def _noting(faults: list[str]) -> Any:
+def _error_recorder(faults: list[str]) -> Any:
     """A processor that prints nothing, and keeps the errors that nobody foresaw."""
 
     def note(logger: Any, method: str, event: dict[str, Any]) -> Any:

@@ -35,11 +35,11 @@ class Pair:
     ) -> bytes:
         """Publish at the upstream; the bytes of the tarball."""
         body = tarball(name, version, files or {"README.md": f"{name} {version}".encode()})
-        answer = await self.author.publish(body)
-        assert answer.status in (200, 201), answer.body
+        response = await self.author.publish(body)
+        assert response.status in (200, 201), response.body
         return body
 
-    async def get(self, path: str, **headers: str) -> hubs.Answer:
+    async def get(self, path: str, **headers: str) -> hubs.Response:
         """Ask the mirror, as anybody."""
         return await self.hub.nobody.get(path, **headers)
 
@@ -54,7 +54,7 @@ async def mirroring(
     """
     async with (
         hubs.running(folder / "upstream", signing_key_file=str(keys[0])) as upstream,
-        faults.between(upstream.url) as between,
+        faults.fault_proxy(upstream.url) as between,
         hubs.running(
             folder / "hub",
             face="hot" if use_cache else "cold",

@@ -28,7 +28,7 @@ def docs(text: str = "docs") -> bytes:
 
 def metadata(name: str, **more: object) -> dict[str, object]:
     """What a good package says of itself; a value of None leaves the key out."""
-    said = {
+    fields = {
         "name": name,
         "version": "1.0.0",
         "app": name,
@@ -39,7 +39,7 @@ def metadata(name: str, **more: object) -> dict[str, object]:
         "build_tools": ["mix"],
         "requirements": {},
     } | more
-    return {key: value for key, value in said.items() if value is not None}
+    return {key: value for key, value in fields.items() if value is not None}
 
 
 def term(value: object) -> str:
@@ -58,7 +58,7 @@ def term(value: object) -> str:
 
 
 def crafted(
-    said: Mapping[str, object] | bytes,
+    message: Mapping[str, object] | bytes,
     *,
     contents: bytes | None = None,
     outer: Mapping[str, bytes] | None = None,
@@ -67,11 +67,11 @@ def crafted(
 
     `outer` replaces files of the outer archive.
     """
-    if isinstance(said, bytes):
-        config = said
+    if isinstance(message, bytes):
+        config = message
     else:
         config = "".join(
-            f"{{{term(key)},{term(value)}}}.\n" for key, value in said.items()
+            f"{{{term(key)},{term(value)}}}.\n" for key, value in message.items()
         ).encode()
     packed = contents if contents is not None else gzip.compress(plain_tar(CONTENTS), mtime=0)
     checksum = hashlib.sha256(b"3" + config + packed).hexdigest().upper().encode()

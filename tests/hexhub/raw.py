@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from tests.hexhub.hubs import AGENT, Answer
+from tests.hexhub.hubs import AGENT, Response
 
 WAIT_S = 120.0
 
@@ -31,14 +31,14 @@ class Wire:
         lines = [f"{method} {target} HTTP/1.1", *(f"{k}: {v}" for k, v in fields.items())]
         self.send("\r\n".join(lines).encode("utf-8", "surrogateescape") + b"\r\n\r\n")
 
-    async def answer(self, *, to: str = "GET") -> Answer:
+    async def read_response(self, *, to: str = "GET") -> Response:
         """The next response; one to a HEAD has no body."""
         async with asyncio.timeout(WAIT_S):
             status, headers = await self._head()
             length = int(headers.get("Content-Length", "0"))
             bare = to == "HEAD" or status in (100, 204, 304)
             body = b"" if bare else await self.reader.readexactly(length)
-        return Answer(status, headers, body)
+        return Response(status, headers, body)
 
     async def _head(self) -> tuple[int, dict[str, str]]:
         lines = (await self.reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")

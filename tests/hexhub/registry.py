@@ -16,10 +16,10 @@ def _prefix(repository: str | None, base: str) -> str:
 async def _payload(
     hub: TestHub, path: str, repository: str | None, reader: Person | None, base: str
 ) -> bytes:
-    answer = await (reader or hub.nobody).get(_prefix(repository, base) + path)
-    assert answer.status == 200
+    response = await (reader or hub.nobody).get(_prefix(repository, base) + path)
+    assert response.status == 200
     key = signing_key.load_public_key((await hub.nobody.get("/public_key")).body)
-    return wire.unseal(answer.body, key, size_max=SIZE_MAX)
+    return wire.unseal(response.body, key, size_max=SIZE_MAX)
 
 
 async def registry_package(

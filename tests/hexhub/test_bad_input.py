@@ -20,11 +20,11 @@ from hexhub.errors import CannotStart
 from hexhub.formats.crypto import signing_key
 from tests.hexhub import hubs
 from tests.hexhub.formats import golden
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import Requirement, crafted, docs, metadata, package
 from tests.hexhub.registry import names
 from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -48,13 +48,13 @@ async def traceless(hub: TestHub) -> AsyncIterator[None]:
     assert (await hub.nobody.get("/health/ready")).status == 200
 
 
-def _refused(answer: Answer, field: str = "tar") -> None:
-    assert answer.status == 422
-    assert answer.value["message"] == "Validation error(s)"
-    assert set(answer.errors) == {field}
+def _refused(response: Response, field: str = "tar") -> None:
+    assert response.status == 422
+    assert response.value["message"] == "Validation error(s)"
+    assert set(response.errors) == {field}
     if field == "tar":
-        assert isinstance(answer.errors["tar"], str)
-        assert 0 < len(answer.errors["tar"]) < 1000
+        assert isinstance(response.errors["tar"], str)
+        assert 0 < len(response.errors["tar"]) < 1000
 
 
 @pytest.mark.usefixtures("traceless")
@@ -71,12 +71,12 @@ async def test_unusual_golden_tarballs_get_the_recommended_verdict(
 ) -> None:
     """`accept` is about the tarball: its metadata may still break a rule."""
     before = hub.traces()
-    answer = await mara.publish(golden.read(f"lenient/{file}"))
+    response = await mara.publish(golden.read(f"lenient/{file}"))
     if LENIENT[file]["recommended"] == "accept":
-        assert answer.status in (200, 201) or "tar" not in answer.errors
+        assert response.status in (200, 201) or "tar" not in response.errors
     else:
-        assert answer.status == 422
-    if answer.status == 422:
+        assert response.status == 422
+    if response.status == 422:
         assert hub.traces() == before
 
 
@@ -164,9 +164,9 @@ async def test_unsafe_tarball_contents_are_rejected(
     ids=["atoms", "lists", "maps", "digits", "long", "repeated", "bytes", "cut", "empty"],
 )
 async def test_excessive_metadata_is_422(mara: Person, config: bytes) -> None:
-    answer = await mara.publish(crafted(config))
-    assert answer.status == 422
-    assert set(answer.errors) <= {"tar", "name", "meta", "version", "requirements"}
+    response = await mara.publish(crafted(config))
+    assert response.status == 422
+    assert set(response.errors) <= {"tar", "name", "meta", "version", "requirements"}
 
 
 @pytest.mark.usefixtures("traceless")
@@ -206,8 +206,8 @@ async def test_a_tarball_with_flipped_bytes_is_422(mara: Person, name: str) -> N
     for at in (contents_at + 600, contents_at + 560, body.index(b'{<<"name"') + 3):
         changed = bytearray(body)
         changed[at] ^= 0x20
-        answer = await mara.publish(bytes(changed))
-        assert answer.status == 422
+        response = await mara.publish(bytes(changed))
+        assert response.status == 422
 
 
 @pytest.mark.usefixtures("traceless")
@@ -221,7 +221,7 @@ async def test_a_rejected_tarball_is_not_stored(hub: TestHub, mara: Person, name
         await mara.publish(package(name, "1.0.0+build")),
         await mara.post(f"/api/packages/other_{name}/releases", data=package(name)),
     ]
-    assert {answer.status for answer in refused} <= {401, 404, 422}
+    assert {response.status for response in refused} <= {401, 404, 422}
 
 
 async def test_an_existing_release_stays_as_it_was_when_its_replacement_is_refused(
@@ -248,18 +248,18 @@ async def test_dependency_validation_follows_its_setting(
         mara = await hub.user("mara")
         await hub.organization("forest", mara)
         body = package("acorn", requirements={"none_such": Requirement("~> 1.0")})
-        answer = await mara.publish(body)
-        assert answer.status == status
+        response = await mara.publish(body)
+        assert response.status == status
         if status == 422:
-            assert answer.errors == {
+            assert response.errors == {
                 "requirements": {"none_such": 'package does not exist in repository "hexpm"'}
             }
             assert await names(hub) == {}
         inner = package("oak", requirements={"none": Requirement("~> 1.0", repository="forest")})
-        answer = await mara.publish(inner, repository="forest")
-        assert answer.status == (201 if check == "off" else 422)
+        response = await mara.publish(inner, repository="forest")
+        assert response.status == (201 if check == "off" else 422)
         if check != "off":
-            assert answer.errors == {
+            assert response.errors == {
                 "requirements": {"none": 'package does not exist in repository "forest"'}
             }
 
@@ -267,8 +267,8 @@ async def test_dependency_validation_follows_its_setting(
 # golden packages
 
 
-def _order(said: dict[str, Any]) -> int:
-    return len(said["metadata"].get("requirements") or {})
+def _order(message: dict[str, Any]) -> int:
+    return len(message["metadata"].get("requirements") or {})
 
 
 async def test_golden_good_packages_are_published_byte_for_byte(tmp_path: Path) -> None:
@@ -284,13 +284,13 @@ async def test_golden_good_packages_are_published_byte_for_byte(tmp_path: Path) 
         refused = {}
         for each in sorted(good, key=_order):
             body = golden.read(f"good/{each['file']}")
-            answer = await mara.publish(body)
-            if answer.status == 201:
+            response = await mara.publish(body)
+            if response.status == 201:
                 path = f"/tarballs/{each['name']}-{each['version']}.tar"
                 assert (await hub.nobody.get(path)).body == body
-                assert answer.value["checksum"] == each["outer_checksum"]
+                assert response.value["checksum"] == each["outer_checksum"]
             else:
-                refused[each["file"]] = answer.errors
+                refused[each["file"]] = response.errors
         assert not hub.faults
     assert len(refused) < len(good) - 8
     assert {"build_meta-1.0.0+build.5.tar"} <= set(refused)
@@ -300,8 +300,8 @@ async def test_golden_good_packages_are_published_byte_for_byte(tmp_path: Path) 
     )
 
 
-def _needed(said: dict[str, Any]) -> set[str]:
-    requirements = said.get("requirements")
+def _needed(message: dict[str, Any]) -> set[str]:
+    requirements = message.get("requirements")
     if not isinstance(requirements, dict):
         return set()
     return {
@@ -357,10 +357,10 @@ async def test_a_full_disk_is_503_and_leaves_nothing(
     with monkeypatch.context() as patch:
         for folder in ("spool", "storage", "arriving"):
             _full(patch, call, data / folder)
-        answer = await mara.post(path, data=body)
-    assert answer.status == 503
-    assert answer.value["message"] == "no space left on the server's disk"
-    assert int(answer.headers["Retry-After"]) > 0
+        response = await mara.post(path, data=body)
+    assert response.status == 503
+    assert response.value["message"] == "no space left on the server's disk"
+    assert int(response.headers["Retry-After"]) > 0
     assert (hub.hub.store.applied, hub.traces()) == before
     assert (await mara.post(path, data=body)).status == 201
 
@@ -372,7 +372,7 @@ def small_spool(tmp_path: Path) -> Iterator[Path]:
     spool.mkdir(parents=True)
     mount = ["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", str(spool)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode:
-        cannot("no file system can be mounted here")
+        skip_or_fail("no file system can be mounted here")
     yield spool
     subprocess.run(["umount", str(spool)], check=True)
 
@@ -385,8 +385,8 @@ async def test_a_really_full_disk_is_survived(
     async with hubs.running(tmp_path) as hub:
         mara = await hub.user("mara")
         large = package("large", text=os.urandom(300_000).hex())
-        answer = await mara.publish(large)
-        assert answer.status == 503
+        response = await mara.publish(large)
+        assert response.status == 503
         assert hub.traces() == []
         # The spool is a file system of its own here, and storage is not.
         assert (await mara.publish(package("small"))).status == 201
@@ -419,9 +419,9 @@ async def test_a_damaged_object_is_not_served_but_counted_and_healed_by_a_publis
     async with hubs.running(tmp_path) as hub:
         mara = await hub.key("mara", "api")
         for method in ("GET", "HEAD", "GET"):
-            answer = await hub.nobody.request(method, "/tarballs/acorn-1.0.0.tar")
-            assert answer.status == 503
-            assert bytes(content) != answer.body
+            response = await hub.nobody.request(method, "/tarballs/acorn-1.0.0.tar")
+            assert response.status == 503
+            assert bytes(content) != response.body
         metrics = (await hub.nobody.get("/metrics")).body.decode()
         damaged = next(x for x in metrics.splitlines() if x.startswith("hexhub_storage_damaged "))
         assert float(damaged.split()[1]) >= 1

@@ -287,10 +287,10 @@ def test_an_invalid_value_error_names_its_setting(name: str, value: str) -> None
 )
 def test_any_value_is_accepted_or_rejected_in_one_line(name: str, text: str) -> None:
     try:
-        said = configured({name: text}).url
+        output = configured({name: text}).url
     except CannotStart as refused:
-        said = str(refused)
-    assert len(said.splitlines()) == 1
+        output = str(refused)
+    assert len(output.splitlines()) == 1
 
 
 def test_a_flag_beats_the_environment_which_beats_the_file(tmp_path: Path) -> None:
@@ -561,8 +561,8 @@ def test_a_public_listener_requires_tls_a_proxy_or_an_explicit_opt_out(host: str
         check_listening(configured({"HEXHUB_HOST": host}))
     tls = {"TLS_CERT": "/cert.pem", "TLS_KEY": "/key.pem"}
     assert configured(tls).url == "https://localhost:4000"
-    for told in (tls, {"BEHIND_PROXY": "10.0.0.0/8"}, {"HEXHUB_PLAIN_HTTP": "true"}):
-        check_listening(configured({"HEXHUB_HOST": host, **told}))
+    for overrides in (tls, {"BEHIND_PROXY": "10.0.0.0/8"}, {"HEXHUB_PLAIN_HTTP": "true"}):
+        check_listening(configured({"HEXHUB_HOST": host, **overrides}))
     check_listening(configured({"HEXHUB_HOST": "127.0.0.1"}))
 
 
@@ -611,8 +611,8 @@ def test_the_key_of_another_upstream_must_be_given(environ: dict[str, str], unkn
 
 
 def test_a_non_ascii_upstream_key_is_rejected_without_being_printed() -> None:
-    said = refusal({"UPSTREAM_AUTH_KEY": "schlüssel"})
-    assert said == "UPSTREAM_AUTH_KEY must be one line of ASCII characters"
+    message = refusal({"UPSTREAM_AUTH_KEY": "schlüssel"})
+    assert message == "UPSTREAM_AUTH_KEY must be one line of ASCII characters"
 
 
 def test_a_rejected_url_is_not_quoted_with_its_password() -> None:

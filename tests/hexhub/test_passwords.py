@@ -19,10 +19,10 @@ from tests.hexhub.hubs import TestHub
 @pytest.fixture
 def passwords() -> Iterator[Passwords]:
     """Passwords that are quick to check."""
-    made = Passwords()
-    made._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
-    yield made
-    made.close()
+    instance = Passwords()
+    instance._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
+    yield instance
+    instance.close()
 
 
 async def test_a_password_matches_its_own_hash_and_no_other(passwords: Passwords) -> None:
@@ -41,7 +41,7 @@ async def test_no_password_matches_an_invalid_hash(
         assert not await passwords.matches(stored, password)
 
 
-class Slow:
+class BlockingHasher:
     """A hasher that waits, and counts how many wait with it."""
 
     def __init__(self) -> None:
@@ -68,7 +68,7 @@ async def test_concurrent_and_queued_password_checks_are_limited(
     passwords: Passwords, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(passwords_module, "WAITING_MAX", 8)
-    slow: Any = Slow()
+    slow: Any = BlockingHasher()
     passwords._hasher = slow
     slow.go_on.set()
     await passwords.matches(None, "warm up")
@@ -85,7 +85,7 @@ async def test_concurrent_and_queued_password_checks_are_limited(
 
 
 async def test_an_unknown_user_costs_a_check_as_well(passwords: Passwords) -> None:
-    slow: Any = Slow()
+    slow: Any = BlockingHasher()
     slow.go_on.set()
     passwords._hasher = slow
     assert not await passwords.matches(None, "x")
@@ -97,6 +97,6 @@ async def test_a_full_password_check_queue_returns_503(
 ) -> None:
     await hub.user("otto", password="a good password")
     monkeypatch.setattr(passwords_module, "WAITING_MAX", 0)
-    answer = await hub.basic("otto", "a good password").get("/api/users/me")
-    assert answer.status == 503
-    assert int(answer.headers["Retry-After"]) > 0
+    response = await hub.basic("otto", "a good password").get("/api/users/me")
+    assert response.status == 503
+    assert int(response.headers["Retry-After"]) > 0

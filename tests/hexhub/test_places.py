@@ -55,9 +55,9 @@ def _refused(data_dir: str) -> str:
     config = load({"DATA_DIR": data_dir}, checkout=Path("/checkout"))
     with pytest.raises(CannotStart) as checked:
         check_data_dir(config)
-    with pytest.raises(CannotStart) as made:
+    with pytest.raises(CannotStart) as created:
         make_data_dir(config)
-    assert str(checked.value) == str(made.value)
+    assert str(checked.value) == str(created.value)
     return str(checked.value)
 
 
@@ -96,9 +96,9 @@ def test_another_users_data_directory_is_a_one_line_permission_error(
         check=False,
     )
     assert done.returncode == 1, done
-    said = done.stdout + done.stderr
-    assert len(said.splitlines()) == 1, said
-    assert f"{theirs} cannot be used: permission denied" in said
+    output = done.stdout + done.stderr
+    assert len(output.splitlines()) == 1, output
+    assert f"{theirs} cannot be used: permission denied" in output
 
 
 async def test_unusable_storage_path_is_a_startup_error(tmp_path: Path) -> None:

@@ -50,9 +50,9 @@ class Stage:
 @pytest.fixture(scope="module")
 def stage(tmp_path_factory: pytest.TempPathFactory) -> Any:
     """One hub for every example."""
-    made = Stage(tmp_path_factory.mktemp("hub"))
-    yield made
-    made.close()
+    instance = Stage(tmp_path_factory.mktemp("hub"))
+    yield instance
+    instance.close()
 
 
 bounded = settings(
@@ -148,7 +148,7 @@ def bodies(draw: Callable[..., Any]) -> tuple[str, dict[str, Any]]:
     return route, body
 
 
-def _fine(stage: Stage, status: int) -> None:
+def _assert_no_server_error(stage: Stage, status: int) -> None:
     assert stage.hub.faults == []
     assert 200 <= status < 500
 
@@ -161,13 +161,13 @@ def _fine(stage: Stage, status: int) -> None:
 )
 @example(("/api/keys", {"name": "x", "revoke_at": 2**70}))
 def test_arbitrary_json_bodies_cause_no_server_error(
-    stage: Stage, asked: tuple[str, dict[str, Any]]
+    stage: Stage, case: tuple[str, dict[str, Any]]
 ) -> None:
-    route, body = asked
+    route, body = case
     data = json.dumps(body).encode()
     headers = {"Content-Type": "application/json"}
-    answer = stage.run(_from_mara(stage).post(route, data=data, headers=headers))
-    _fine(stage, answer.status)
+    response = stage.run(_from_mara(stage).post(route, data=data, headers=headers))
+    _assert_no_server_error(stage, response.status)
 
 
 def _from_mara(stage: Stage) -> Person:
@@ -183,15 +183,15 @@ def _from_mara(stage: Stage) -> Person:
 @bounded
 @given(bodies())
 def test_arbitrary_erlang_bodies_cause_no_server_error(
-    stage: Stage, asked: tuple[str, dict[str, Any]]
+    stage: Stage, case: tuple[str, dict[str, Any]]
 ) -> None:
-    route, body = asked
+    route, body = case
     headers = {"Content-Type": ERLANG, "Accept": ERLANG}
     data = erlang_external.encode(body)
-    answer = stage.run(_from_mara(stage).post(route, data=data, headers=headers))
-    _fine(stage, answer.status)
-    if answer.body and answer.headers.get("Content-Type", "").startswith(ERLANG):
-        assert answer.value is not None or answer.body[1:] == b"w\x03nil"
+    response = stage.run(_from_mara(stage).post(route, data=data, headers=headers))
+    _assert_no_server_error(stage, response.status)
+    if response.body and response.headers.get("Content-Type", "").startswith(ERLANG):
+        assert response.value is not None or response.body[1:] == b"w\x03nil"
 
 
 @bounded
@@ -207,8 +207,8 @@ def test_arbitrary_bytes_cause_no_server_error(
 ) -> None:
     prefix = b"\x83" if media == ERLANG else b""
     headers = {"Content-Type": media}
-    answer = stage.run(_from_mara(stage).post(route, data=prefix + data, headers=headers))
-    _fine(stage, answer.status)
+    response = stage.run(_from_mara(stage).post(route, data=prefix + data, headers=headers))
+    _assert_no_server_error(stage, response.status)
 
 
 @bounded
@@ -217,14 +217,14 @@ def test_arbitrary_owner_requests_cause_no_server_error(
     stage: Stage, field: str, value: object, who: str
 ) -> None:
     body = json.dumps({field: value}).encode()
-    answer = stage.run(
+    response = stage.run(
         stage.mara.put(
             f"/api/packages/acorn/owners/{who}",
             data=body,
             headers={"Content-Type": "application/json"},
         )
     )
-    _fine(stage, answer.status)
+    _assert_no_server_error(stage, response.status)
 
 
 SEGMENTS = [
@@ -320,16 +320,16 @@ queries = st.one_of(
 def test_arbitrary_paths_cause_no_server_error(
     stage: Stage, method: str, path: str, query: str, accept: str, known: bool
 ) -> None:
-    async def ask() -> int:
+    async def fetch() -> int:
         async with wire(stage.hub.url) as connection:
             fields = {"accept": accept, "user_agent": AGENT, "connection": "close"}
             if known:
                 fields["authorization"] = "\udcff" if method == "PATCH" else caller
             connection.head(method, "/" + path + query, **fields)
-            return (await connection.answer(to=method)).status
+            return (await connection.read_response(to=method)).status
 
     caller = _from_mara(stage).authorization or ""
-    _fine(stage, stage.run(ask()))
+    _assert_no_server_error(stage, stage.run(fetch()))
 
 
 @bounded
@@ -338,14 +338,14 @@ def test_arbitrary_paths_cause_no_server_error(
     values.filter(lambda value: "\0" not in json.dumps(value)),
 )
 def test_arbitrary_metadata_causes_no_server_error(stage: Stage, field: str, value: object) -> None:
-    said = metadata("acorn") | {field: value}
+    fields = metadata("acorn") | {field: value}
     try:
-        body = crafted(said)
+        body = crafted(fields)
     except UnicodeEncodeError:
         return
-    answer = stage.run(_from_mara(stage).publish(body))
+    response = stage.run(_from_mara(stage).publish(body))
     assert stage.hub.faults == []
-    assert answer.status in (200, 201, 403, 422)
+    assert response.status in (200, 201, 403, 422)
 
 
 @bounded
@@ -353,10 +353,10 @@ def test_arbitrary_metadata_causes_no_server_error(stage: Stage, field: str, val
 def test_arbitrary_uploads_are_422(stage: Stage, body: bytes) -> None:
     caller = _from_mara(stage)
     for path in ("/api/publish", "/api/packages/steady/releases/1.0.0/docs"):
-        answer = stage.run(caller.post(path, data=body))
+        response = stage.run(caller.post(path, data=body))
         assert stage.hub.faults == []
-        assert answer.status == 422
-        assert set(answer.errors) == {"tar"}
+        assert response.status == 422
+        assert set(response.errors) == {"tar"}
 
 
 @bounded
@@ -382,10 +382,10 @@ def test_arbitrary_uploads_are_422(stage: Stage, body: bytes) -> None:
     ),
 )
 def test_arbitrary_headers_cause_no_server_error(stage: Stage, value: str, name: str) -> None:
-    async def ask(path: str) -> int:
+    async def fetch(path: str) -> int:
         async with wire(stage.hub.url) as connection:
             connection.head("GET", path, **{"connection": "close", name: value})
-            return (await connection.answer()).status
+            return (await connection.read_response()).status
 
     for path in ("/tarballs/acorn-1.0.0.tar", "/api/packages/acorn", "/packages/acorn", "/"):
-        _fine(stage, stage.run(ask(path)))
+        _assert_no_server_error(stage, stage.run(fetch(path)))

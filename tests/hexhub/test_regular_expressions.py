@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 import hexhub
-from tests.programs import cannot, require
+from tests.programs import require, skip_or_fail
 from tests.support.regex_growth import superlinear_input
 
 ROOT = Path(hexhub.__file__).parent
@@ -109,7 +109,7 @@ def test_possessive_groups_match_alike_on_the_system_python():
     """
     require(SYSTEM_PYTHON)
     if subprocess.run([SYSTEM_PYTHON, "-c", "import re; re.compile('a++')"]).returncode:
-        cannot(f"{SYSTEM_PYTHON} is older than 3.11")
+        skip_or_fail(f"{SYSTEM_PYTHON} is older than 3.11")
     chance, cases = random.Random(1), {}
     for path in sorted(ROOT.rglob("*.py")):
         for name, pattern, _ in patterns(path):

@@ -257,8 +257,8 @@ class Mirrored:
 
     def _tarball(self, clone: Path, tag: str) -> bytes:
         paths = _git(clone, "ls-tree", "-r", "--name-only", tag).decode().splitlines()
-        kept = [path for path in paths if path.startswith(("lib/", "src/")) or "/" not in path]
-        files = {path: _git(clone, "show", f"{tag}:{path}") for path in kept}
+        retained = [path for path in paths if path.startswith(("lib/", "src/")) or "/" not in path]
+        files = {path: _git(clone, "show", f"{tag}:{path}") for path in retained}
         return tarball(
             self.name,
             tag.removeprefix("v"),

@@ -63,8 +63,8 @@ async def _history(hub: hubs.TestHub) -> None:
     for age, package, version in came:
         hub.clock.ahead = -timedelta(days=age)
         owner = people[package.owner]
-        answer = await owner.publish(package.tarball(version), repository=package.organization)
-        assert answer.status == 201, answer.body
+        response = await owner.publish(package.tarball(version), repository=package.organization)
+        assert response.status == 201, response.body
         if package.documented:
             place = f"/repos/{package.organization}" if package.organization else ""
             archive = docs_archive(ex_doc(package.name, version))
@@ -99,8 +99,8 @@ async def upstream(folder: Path, clones: Path) -> AsyncIterator[str]:
         )
         for at, tarball in came:
             hub.clock.ahead = timedelta(seconds=at - utc_now().timestamp())
-            answer = await author.publish(tarball)
-            assert answer.status in (200, 201), answer.body
+            response = await author.publish(tarball)
+            assert response.status in (200, 201), response.body
         hub.clock.ahead = timedelta()
         yield hub.url
 
@@ -220,8 +220,8 @@ def _use(node: RunningNode, chat: str, folder: Path) -> None:
         {**ledger.needs, "tide": "~> 0.5"},
         "acme",
     )
-    answer = node.publish(waits.tarball("1.3.0"), tomas, "acme")
-    assert answer.status in (200, 201, 202), answer.body
+    response = node.publish(waits.tarball("1.3.0"), tomas, "acme")
+    assert response.status in (200, 201, 202), response.body
     for words in (
         "rules cooldown 7d",
         "rules advisory high",

@@ -53,7 +53,7 @@ def test_start_reports_a_missing_venv_module(checkout: Checkout) -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "words"),
+    ("message", "words"),
     [
         (
             "WARNING: Retrying (…) after connection broken by 'NewConnectionError(…)': /x",
@@ -66,10 +66,10 @@ def test_start_reports_a_missing_venv_module(checkout: Checkout) -> None:
     ],
 )
 def test_a_failed_installation_prints_one_error_line_and_is_retried(
-    checkout: Checkout, said: str, words: str
+    checkout: Checkout, message: str, words: str
 ) -> None:
     for _ in range(2):
-        code, _, errors = checkout.run("cluster.sh", "start", PIP_SAYS=said)
+        code, _, errors = checkout.run("cluster.sh", "start", PIP_SAYS=message)
         assert code == 1
         assert errors.splitlines()[-1].startswith(words)
     assert len(checkout.pip_calls()) == 2
@@ -268,9 +268,9 @@ def test_join_without_a_name_targets_every_node_that_is_not_yet_a_member(bare: C
     code, output, errors = bare.run("cluster.sh", "join", "a@127.0.0.1:5000")
     assert (code, errors) == (0, "")
     assert output.splitlines() == ["b joined a", "c joined a", "d is a member of the cluster of a"]
-    told = ("/cluster/join", {"target": "a@127.0.0.1:5000", "discard": None})
+    emails = ("/cluster/join", {"target": "a@127.0.0.1:5000", "discard": None})
     assert (_asked(bare, "a"), _asked(bare, "d")) == ([], [])
-    assert _asked(bare, "b") == _asked(bare, "c") == [told]
+    assert _asked(bare, "b") == _asked(bare, "c") == [emails]
 
 
 @pytest.mark.parametrize("by", ["NODE_NAME", "PORT"])

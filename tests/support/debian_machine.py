@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 from tests.support.node import ROOT, Output, run
 
 HOST = "hub.example.com"
@@ -91,7 +91,7 @@ def require_namespaces() -> None:
     """Skip the test, or fail in CI, unless this process can create namespaces."""
     probe = ["unshare", "--mount", "--net", "--pid", "--fork", "true"]
     if os.getuid() != 0 or subprocess.run(probe, capture_output=True, check=False).returncode:
-        cannot("private namespaces require root")
+        skip_or_fail("private namespaces require root")
 
 
 @contextmanager

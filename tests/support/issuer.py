@@ -41,13 +41,19 @@ class TestIssuer:
     def sign(self, audience, *, key=None, alg="RS256", now=None, **claims):
         """A token for this audience; claims override what is there, None leaves one out."""
         now = int(now or time.time())
-        said = {"iss": self.url, "aud": audience, "iat": now, "nbf": now, "exp": now + 300} | claims
+        token_claims = {
+            "iss": self.url,
+            "aud": audience,
+            "iat": now,
+            "nbf": now,
+            "exp": now + 300,
+        } | claims
         for source, event in (("repository", "event_name"), ("project_path", "pipeline_source")):
             if source in claims:  # A real CI token always names its event.
-                said.setdefault(event, "push")
-        said = {name: value for name, value in said.items() if value is not None}
+                token_claims.setdefault(event, "push")
+        token_claims = {name: value for name, value in token_claims.items() if value is not None}
         key = key or self.key
-        return jwt.encode({"alg": alg, "kid": key.kid}, said, key, algorithms=[alg])
+        return jwt.encode({"alg": alg, "kid": key.kid}, token_claims, key, algorithms=[alg])
 
     async def _answer(self, request):
         self.asked.append(request.path)

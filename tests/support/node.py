@@ -29,7 +29,7 @@ WORKERS = os.environ.get("HEXHUB_TEST_WORKERS", "1")
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """One HTTP answer; header names in lower case."""
 
     status: int
@@ -86,7 +86,7 @@ def request(
     key: str | None = None,
     body: bytes | None = None,
     headers: Mapping[str, str] | None = None,
-) -> Answer:
+) -> Response:
     """One request to a port of this machine, on a connection of its own."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
     fields = {"user-agent": "end-to-end tests", **(headers or {})}
@@ -98,7 +98,7 @@ def request(
         content = response.read()
     finally:
         connection.close()
-    return Answer(response.status, {k.lower(): v for k, v in response.getheaders()}, content)
+    return Response(response.status, {k.lower(): v for k, v in response.getheaders()}, content)
 
 
 class RunningNode:
@@ -259,8 +259,8 @@ class RunningNode:
         for each in permissions:
             domain, _, resource = each.partition(":")
             wanted.append({"domain": domain, "resource": resource or None})
-        made = self.operator("POST", "/keys", name=name, user=user, permissions=wanted)
-        return str(made["secret"])
+        created = self.operator("POST", "/keys", name=name, user=user, permissions=wanted)
+        return str(created["secret"])
 
     def create_organization(self, name: str, admin: str) -> None:
         self.operator("POST", "/orgs", name=name, admin=admin)
@@ -282,11 +282,11 @@ class RunningNode:
         key: str | None = None,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> Answer:
+    ) -> Response:
         """One request on a connection of its own."""
         return request(self.port, method, path, key=key, body=body, headers=headers)
 
-    def publish(self, tarball: bytes, key: str, organization: str | None = None) -> Answer:
+    def publish(self, tarball: bytes, key: str, organization: str | None = None) -> Response:
         """`POST /publish` without leave to replace."""
         where = f"/repos/{organization}" if organization else ""
         return self.request(
@@ -298,5 +298,5 @@ class RunningNode:
         )
 
     def must_publish(self, tarball: bytes, key: str, organization: str | None = None) -> None:
-        answer = self.publish(tarball, key, organization)
-        assert answer.status == 201, f"{answer.status}: {answer.body[:500]!r}"
+        response = self.publish(tarball, key, organization)
+        assert response.status == 201, f"{response.status}: {response.body[:500]!r}"

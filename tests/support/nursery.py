@@ -154,11 +154,11 @@ def finished(
             process.kill()
             process.wait()
             raise
-        said = []
+        records = []
         for file in (out, errors):
             file.seek(0)
-            said.append(file.read().decode("utf-8", "replace"))
-        return code, said[0], said[1]
+            records.append(file.read().decode("utf-8", "replace"))
+        return code, records[0], records[1]
 
 
 @cache

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 
 CLONE_NEWNET = 0x40000000
 
@@ -21,12 +21,12 @@ CLONE_NEWNET = 0x40000000
 def own_network() -> Iterator[None]:
     """This thread, and all processes and threads that it starts, are in a new network."""
     if os.getuid() != 0:
-        cannot("a network namespace requires root")
+        skip_or_fail("a network namespace requires root")
     libc = ctypes.CDLL(None, use_errno=True)
     before = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     if libc.unshare(CLONE_NEWNET) != 0:
         os.close(before)
-        cannot(f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+        skip_or_fail(f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
     try:
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         yield

@@ -50,15 +50,15 @@ class TestProvider(TestIssuer):
 
     def visit(self, address):
         """Sign in at the address to which a browser was sent; where it is sent then."""
-        asked = {name: values[0] for name, values in parse_qs(urlsplit(address).query).items()}
-        self.asked_for = asked
-        sent = {"state": asked["state"]}
+        requested = {name: values[0] for name, values in parse_qs(urlsplit(address).query).items()}
+        self.asked_for = requested
+        sent = {"state": requested["state"]}
         if self.error:
             sent["error"] = self.error
         else:
             sent["code"] = secrets.token_hex(8)
-            self._codes[sent["code"]] = asked
-        return f"{asked['redirect_uri']}?{urlencode(sent)}"
+            self._codes[sent["code"]] = requested
+        return f"{requested['redirect_uri']}?{urlencode(sent)}"
 
     def _tokens(self, headers, fields):
         if self.token_endpoint_fails:
@@ -79,31 +79,33 @@ class TestProvider(TestIssuer):
             if fields["refresh_token"] not in self.tokens:
                 return web.json_response({"error": "invalid_grant"}, status=400)
             self.tokens.remove(fields["refresh_token"])
-            answer = {"refresh_token": self._refresh_token(person), "access_token": "seen"}
+            response = {"refresh_token": self._refresh_token(person), "access_token": "seen"}
             if self.renews_id_token:
-                answer["id_token"] = self._id_token({}, person)
-            return web.json_response(answer)
-        asked = self._codes.pop(fields.get("code"), None)
+                response["id_token"] = self._id_token({}, person)
+            return web.json_response(response)
+        requested = self._codes.pop(fields.get("code"), None)
         digest = hashlib.sha256(fields.get("code_verifier", "").encode()).digest()
         challenge = base64.urlsafe_b64encode(digest).decode().rstrip("=")
         if (
-            asked is None
-            or asked["code_challenge"] != challenge
-            or asked["redirect_uri"] != fields["redirect_uri"]
+            requested is None
+            or requested["code_challenge"] != challenge
+            or requested["redirect_uri"] != fields["redirect_uri"]
         ):
             return web.json_response({"error": "invalid_grant"}, status=400)
-        said = {"nonce": asked["nonce"]}
+        token_claims = {"nonce": requested["nonce"]}
         if self.asks_again:
-            said["auth_time"] = int(self.now().timestamp())
-        token = self.token or self._id_token(said | self.override, self.person)
-        answer = {"id_token": token, "access_token": "seen", "token_type": "Bearer"}
-        if "offline_access" in asked["scope"]:
-            answer["refresh_token"] = self._refresh_token(self.person)
-        return web.json_response(answer)
+            token_claims["auth_time"] = int(self.now().timestamp())
+        token = self.token or self._id_token(token_claims | self.override, self.person)
+        response = {"id_token": token, "access_token": "seen", "token_type": "Bearer"}
+        if "offline_access" in requested["scope"]:
+            response["refresh_token"] = self._refresh_token(self.person)
+        return web.json_response(response)
 
     def _id_token(self, also, person):
-        said = {name: value for name, value in person.items() if name not in self.in_userinfo}
-        return self.sign(CLIENT, now=self.now().timestamp(), **(said | also))
+        token_claims = {
+            name: value for name, value in person.items() if name not in self.in_userinfo
+        }
+        return self.sign(CLIENT, now=self.now().timestamp(), **(token_claims | also))
 
     def _refresh_token(self, person):
         """A new one; each is good once."""

@@ -11,9 +11,9 @@ from pathlib import Path
 from urllib.parse import urljoin
 
 from tests.hexhub.browser import Page
-from tests.hexhub.hubs import Answer
+from tests.hexhub.hubs import Response
 from tests.ports import free_port
-from tests.programs import cannot, require
+from tests.programs import require, skip_or_fail
 from tests.support.processes import Started
 from tests.support.provider import CLIENT, SECRET
 
@@ -32,7 +32,7 @@ def installed(tmp_path_factory):
         if not (folder / SCRIPT.name).exists():
             done = subprocess.run(INSTALL, cwd=folder, capture_output=True, text=True, timeout=180)
             if done.returncode != 0:
-                cannot(f"npm cannot install oidc-provider: {done.stderr[-300:]}")
+                skip_or_fail(f"npm cannot install oidc-provider: {done.stderr[-300:]}")
             shutil.copy(SCRIPT, folder)
     return folder
 
@@ -92,7 +92,7 @@ async def sign_in_there(session, address, name, callback):
                     return address
                 continue
         assert found.status == 200, text
-        (form,) = Page(address, Answer(200, {}, text.encode())).forms()
+        (form,) = Page(address, Response(200, {}, text.encode())).forms()
         method, address = "POST", urljoin(address, form.action)
         fields = form.fields
         if "login" in fields:

@@ -7,7 +7,7 @@ from functools import cache
 
 import pytest
 
-from tests.programs import cannot
+from tests.programs import skip_or_fail
 from tests.support import nursery, run_directory
 from tests.support.node import ROOT
 
@@ -67,7 +67,7 @@ def _extract(commit, folder):
     command = ["git", "archive", commit, "--", ".", ":!tests"]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        cannot(f"this clone does not contain commit {commit}")
+        skip_or_fail(f"this clone does not contain commit {commit}")
     folder.mkdir(exist_ok=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     if sys.version_info < (3, 11, 5):

@@ -16,7 +16,7 @@ from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
-from tests.upgrade.test_upgrade import _files
+from tests.upgrade.test_upgrade import read_files
 
 TARBALLS = {
     "acorn-1.0.0": package("acorn"),
@@ -84,7 +84,7 @@ def listed(node, key):
 
 @releases.previous_and(releases.V0_4_0, releases.V0_3_0, releases.V0_5_0)
 def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
-    before = {path: path.read_bytes() for path in _files(tmp_path / "data")}
+    before = {path: path.read_bytes() for path in read_files(tmp_path / "data")}
     assert (listed(node, "blocked_releases"), listed(node, "unchecked_releases")) == (
         BLOCKED,
         set(),
@@ -94,7 +94,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     assert f"actions for {__version__}" in text
     assert "](" not in text
     assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)
-    assert {path: path.read_bytes() for path in _files(tmp_path / "data")} == before
+    assert {path: path.read_bytes() for path in read_files(tmp_path / "data")} == before
 
     node.restart()
     try:

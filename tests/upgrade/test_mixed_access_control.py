@@ -29,9 +29,9 @@ def sso():
 def send(node, key, method, path, value=None):
     body = None if value is None else json.dumps(value).encode()
     headers = {"content-type": "application/json", "accept": "application/json"}
-    answer = node.request(method, path, key=key, body=body, headers=headers)
-    assert answer.status < 300, answer.body
-    return json.loads(answer.body or "null")
+    response = node.request(method, path, key=key, body=body, headers=headers)
+    assert response.status < 300, response.body
+    return json.loads(response.body or "null")
 
 
 def check_suspensions(new, old):

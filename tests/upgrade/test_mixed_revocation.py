@@ -48,10 +48,10 @@ def creating_keys(node, key):
                 {"content-type": "application/json"},
             )
             with suppress(OSError, HTTPException):
-                answer = node.request(
+                response = node.request(
                     "POST", "/api/keys", key=key, body=body.encode(), headers=headers
                 )
-                if answer.status == 201:
+                if response.status == 201:
                     names.append(f"busy{attempt}")
 
     thread = threading.Thread(target=run)

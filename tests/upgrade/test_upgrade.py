@@ -138,11 +138,13 @@ def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
         check(node)
         passphrase = tmp_path / "passphrase"
         passphrase.write_text(PASSPHRASE)
-        made = ("backup", "create", str(tmp_path / "made"), "--passphrase-file", str(passphrase))
-        node.command(*made)
+        created = ("backup", "create", str(tmp_path / "made"), "--passphrase-file", str(passphrase))
+        node.command(*created)
         node.root = ROOT  # only the CLI: the node keeps running
-        kept = node.try_command(*made, "--force")
-        assert (kept.code, "the tables were not checked" in kept.text) == (0, True), kept.text
+        rejected = node.try_command(*created, "--force")
+        assert (rejected.code, "the tables were not checked" in rejected.text) == (0, True), (
+            rejected.text
+        )
         node.root = tomorrow
         node.kill()
         node.restart()
@@ -169,21 +171,21 @@ def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
 @pytest.mark.parametrize("number", FORMATS)
 def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_path: Path) -> None:
     unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
-    before = {path: path.read_bytes() for path in _files(tmp_path)}
+    before = {path: path.read_bytes() for path in read_files(tmp_path)}
     environ = {"DATA_DIR": str(tmp_path / "data"), "SECRET_KEY_BASE": SECRET}
-    said = CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run"])
-    assert said.exit_code == 0, said.output
+    message = CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run"])
+    assert message.exit_code == 0, message.output
     stored = releases.SCHEMAS.get(number.partition("-")[2], 1)
-    assert f"format 1, schema {stored}" in said.output
+    assert f"format 1, schema {stored}" in message.output
     value = json.loads(
         CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run", "--json"]).output
     )
     assert value["members"] == ["hex_hub1"]
-    assert ("no migration is needed" in said.output) is not value["changes"]
-    assert {path: path.read_bytes() for path in _files(tmp_path)} == before
+    assert ("no migration is needed" in message.output) is not value["changes"]
+    assert {path: path.read_bytes() for path in read_files(tmp_path)} == before
 
 
-def _files(folder: Path) -> list[Path]:
+def read_files(folder: Path) -> list[Path]:
     """All but LMDB's table of readers and the lock, which hold no data."""
     return [path for path in folder.rglob("*") if path.is_file() and "lock" not in path.name]
 

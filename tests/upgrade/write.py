@@ -97,10 +97,10 @@ def kill_under_writes(node: RunningNode) -> list[str]:
         for number in range(1000):
             name = f"written_{writer}_{number}"
             try:
-                answer = node.publish(package(name), key)
+                response = node.publish(package(name), key)
             except OSError:
                 return
-            if answer.status == 201:
+            if response.status == 201:
                 acknowledged.append(name)
             if len(acknowledged) >= WRITES:
                 enough.set()

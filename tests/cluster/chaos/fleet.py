@@ -28,7 +28,7 @@ PATIENCE_SECONDS = 120.0
 CLIENT_SECONDS = 3.0
 
 
-class Silent(Exception):
+class NoResponse(Exception):
     """The member did not answer; nobody knows what became of the question."""
 
 
@@ -127,7 +127,7 @@ class Fleet:
         for log in self._logs:
             log.close()
 
-    async def ask(self, name: str, *question: Any, seconds: float = ANSWER_SECONDS) -> Any:
+    async def send_request(self, name: str, *question: Any, seconds: float = ANSWER_SECONDS) -> Any:
         """One question to one member. Silent, Refused."""
         try:
             async with asyncio.timeout(seconds):
@@ -142,21 +142,21 @@ class Fleet:
         except (OSError, TimeoutError) as error:
             if isinstance(error, ConnectionRefusedError | FileNotFoundError):
                 raise Refused("nobody listens") from None
-            raise Silent(repr(error)) from None
+            raise NoResponse(repr(error)) from None
         if not line:
-            raise Silent("it hung up")
+            raise NoResponse("it hung up")
         kind, value = msgspec.json.decode(line)
         if kind == "ok":
             return value
-        raise Refused(value) if kind == "no" else Silent(value)
+        raise Refused(value) if kind == "no" else NoResponse(value)
 
     async def leader(self, seconds: float = PATIENCE_SECONDS) -> str:
         """Who leads, once somebody does."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             for name in list(self.running):
-                with suppress(Silent, Refused):
-                    status = await self.ask(name, "status", seconds=5.0)
+                with suppress(NoResponse, Refused):
+                    status = await self.send_request(name, "status", seconds=5.0)
                     if status["role"] == "leader" and status["quorum"]:
                         return name
             await asyncio.sleep(0.05)
@@ -168,8 +168,8 @@ class Fleet:
         """Until what a member says of itself is so."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            with suppress(Silent, Refused):
-                if holds(await self.ask(name, "status", seconds=5.0)):
+            with suppress(NoResponse, Refused):
+                if holds(await self.send_request(name, "status", seconds=5.0)):
                     return
             await asyncio.sleep(0.05)
         raise AssertionError(f"{name} is not so after {seconds} s: {self.logs()}")
@@ -181,8 +181,8 @@ class Fleet:
                 self.start(name)
         end = time.monotonic() + PATIENCE_SECONDS
         while time.monotonic() < end:
-            with suppress(Silent, Refused):
-                seen = [await self.ask(name, "status", seconds=5.0) for name in self.names]
+            with suppress(NoResponse, Refused):
+                seen = [await self.send_request(name, "status", seconds=5.0) for name in self.names]
                 if all(
                     len([m for m in one["members"] if m["reachable"]]) == len(self.names)
                     and len(one["members"]) == len(self.names)
@@ -194,7 +194,7 @@ class Fleet:
             await asyncio.sleep(0.1)
         raise AssertionError(f"no cluster after {PATIENCE_SECONDS} s: {self.logs()}")
 
-    async def alike(self, seconds: float = PATIENCE_SECONDS) -> int:
+    async def wait_until_converged(self, seconds: float = PATIENCE_SECONDS) -> int:
         """Start whoever is down; once all have applied the same, the index of it."""
         for name in self.names:
             if name not in self.running:
@@ -202,10 +202,10 @@ class Fleet:
         end = time.monotonic() + seconds
         found: list[int] = []
         while time.monotonic() < end:
-            with suppress(Silent, Refused):
+            with suppress(NoResponse, Refused):
                 for name in self.names:
-                    await self.ask(name, "read", "c", seconds=10.0)
-                seen = [await self.ask(name, "status", seconds=5.0) for name in self.names]
+                    await self.send_request(name, "read", "c", seconds=10.0)
+                seen = [await self.send_request(name, "status", seconds=5.0) for name in self.names]
                 found = [one["applied"] for one in seen]
                 if len(set(found)) == 1:
                     return found[0]
@@ -222,7 +222,7 @@ class Fleet:
 
 
 @dataclass
-class Asked:
+class Operation:
     """One question of a client, and between which moments it was answered."""
 
     kind: str
@@ -238,13 +238,13 @@ class Clients:
 
     def __init__(self, fleet: Fleet, count: int, seed: int) -> None:
         self.fleet = fleet
-        self.history: list[Asked] = []
+        self.history: list[Operation] = []
         self.stopping = False
         self._seed = seed
         self._tasks = [asyncio.create_task(self._run(at)) for at in range(count)]
         self.acknowledged_at = time.monotonic()
 
-    async def go_on(self, seconds: float = PATIENCE_SECONDS) -> None:
+    async def wait_for_writes(self, seconds: float = PATIENCE_SECONDS) -> None:
         """Until writes are acknowledged that began after this call."""
         now, end = time.monotonic(), time.monotonic() + seconds
         while not any(one.began > now for one in self.acknowledged):
@@ -256,7 +256,7 @@ class Clients:
         await asyncio.gather(*self._tasks)
 
     @property
-    def acknowledged(self) -> list[Asked]:
+    def acknowledged(self) -> list[Operation]:
         return [one for one in self.history if one.kind == "add" and one.value is not None]
 
     async def _run(self, at: int) -> None:
@@ -269,26 +269,28 @@ class Clients:
                 continue
             kind = "read" if chance.random() < 0.25 else "add"
             number += 1
-            asked = Asked(kind, f"{at}-{number:06}", time.monotonic())
-            self.history.append(asked)
-            question = ("add", "c", "notes", asked.title) if kind == "add" else ("read", "c")
+            request = Operation(kind, f"{at}-{number:06}", time.monotonic())
+            self.history.append(request)
+            question = ("add", "c", "notes", request.title) if kind == "add" else ("read", "c")
             try:
                 name = chance.choice(names)
-                asked.value = await self.fleet.ask(name, *question, seconds=CLIENT_SECONDS)
+                request.value = await self.fleet.send_request(
+                    name, *question, seconds=CLIENT_SECONDS
+                )
                 if kind == "add":
                     self.acknowledged_at = time.monotonic()
             except Refused:
-                asked.refused = True
+                request.refused = True
                 await asyncio.sleep(0.02)
-            except Silent:
+            except NoResponse:
                 await asyncio.sleep(0.02)
-            asked.ended = time.monotonic()
+            request.ended = time.monotonic()
 
     async def check(self) -> None:
         """Nothing lost, doubled or made up on any member, and every answer in its order in time."""
-        await self.fleet.alike()
+        await self.fleet.wait_until_converged()
         for name in self.fleet.names:
-            total, listed = await self.fleet.ask(name, "audit", "c", "notes")
+            total, listed = await self.fleet.send_request(name, "audit", "c", "notes")
             notes = dict(listed)
             assert sorted(map(int, notes.values())) == list(range(1, total + 1)), "not once each"
             for one in self.history:
@@ -301,7 +303,7 @@ class Clients:
         in_order(self.history)
 
 
-def in_order(history: list[Asked]) -> None:
+def in_order(history: list[Operation]) -> None:
     """The counter is linearizable: what had been answered before is in every later answer."""
     answered = [one for one in history if one.value is not None]
     newest, ends = 0, sorted(answered, key=lambda one: one.ended)
@@ -318,9 +320,9 @@ def in_order(history: list[Asked]) -> None:
 @asynccontextmanager
 async def fleet(root: Path, count: int = 3, **more: Any) -> AsyncIterator[Fleet]:
     """A formed cluster."""
-    made = Fleet(root, count, **more)
+    instance = Fleet(root, count, **more)
     try:
-        await made.formed()
-        yield made
+        await instance.formed()
+        yield instance
     finally:
-        made.close()
+        instance.close()

@@ -69,7 +69,7 @@ def fill(tx: Transaction, shelf: str, title: str, text: str) -> None:
     tx.put(Note(shelf=shelf, title=title, text=text))
 
 
-async def answer(node: Node, question: list[Any]) -> Any:
+async def handle_request(node: Node, question: list[Any]) -> Any:
     """What one question comes to."""
     match question:
         case ["add", counter, shelf, title]:
@@ -168,7 +168,7 @@ async def serve(node: Node, path: str) -> None:
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while line := await reader.readline():
             try:
-                reply = ["ok", await answer(node, msgspec.json.decode(line))]
+                reply = ["ok", await handle_request(node, msgspec.json.decode(line))]
             except OutcomeUnknown as error:
                 reply = ["unknown", str(error)]
             except (ClusterError, LinkRefused) as error:

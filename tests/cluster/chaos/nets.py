@@ -32,10 +32,10 @@ class Net(Protocol):
 
     def mend(self, name: str) -> None: ...
 
-    def deafen(self, name: str) -> None:
+    def block_inbound(self, name: str) -> None:
         """Nothing reaches it; what it says arrives."""
 
-    def hear(self, name: str) -> None: ...
+    def unblock_inbound(self, name: str) -> None: ...
 
     async def remove(self) -> None: ...
 
@@ -97,10 +97,10 @@ class Namespaces:
     def mend(self, name: str) -> None:
         ip("link", "set", self.outer(name), "up")
 
-    def deafen(self, name: str) -> None:
+    def block_inbound(self, name: str) -> None:
         self._routes("add", name)
 
-    def hear(self, name: str) -> None:
+    def unblock_inbound(self, name: str) -> None:
         self._routes("del", name)
 
     def _routes(self, verb: str, name: str) -> None:
@@ -161,12 +161,12 @@ class Proxies:
             if name in pair:
                 flow.set()
 
-    def deafen(self, name: str) -> None:
+    def block_inbound(self, name: str) -> None:
         for (_, to), flow in self._flows.items():
             if to == name:
                 flow.clear()
 
-    def hear(self, name: str) -> None:
+    def unblock_inbound(self, name: str) -> None:
         self.mend(name)
 
     async def remove(self) -> None:
@@ -204,10 +204,10 @@ async def _pump(
 ) -> None:
     """What one end says, to the other, while the way there is open."""
     while True:
-        said = await reader.read(RELAY_BYTES)
+        output = await reader.read(RELAY_BYTES)
         await flow.wait()
-        if not said:
+        if not output:
             writer.write_eof()
             return
-        writer.write(said)
+        writer.write(output)
         await writer.drain()

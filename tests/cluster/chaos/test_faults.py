@@ -16,25 +16,25 @@ import pytest
 
 from cluster.files import free_bytes
 from cluster.settings import CACHE_SECONDS
-from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
+from tests.cluster.chaos.fleet import Clients, Fleet, NoResponse, Refused, fleet
 
 CHANGES = 30
 DISK_BYTES = 64 << 20
 EXIT_FATAL = 70
 
 
-async def asked(members: Fleet, *question: str) -> None:
+async def request_on_any_member(members: Fleet, *question: str) -> None:
     """Have some member do it, whoever can: changes wait for a leader, and for one another."""
     for _ in range(50):
         for name in list(members.running):
-            with suppress(Silent, Refused):
-                await members.ask(name, *question)
+            with suppress(NoResponse, Refused):
+                await members.send_request(name, *question)
                 return
         await asyncio.sleep(0.1)
     raise AssertionError(f"nobody does {question}: {members.logs()}")
 
 
-async def comes(members: Fleet, chance: random.Random) -> None:
+async def add_member(members: Fleet, chance: random.Random) -> None:
     """One more member, killed once while it copies."""
     name = members.add()
     if chance.random() < 0.5:
@@ -43,8 +43,8 @@ async def comes(members: Fleet, chance: random.Random) -> None:
         members.start(name)
 
 
-async def goes(members: Fleet, name: str) -> None:
-    await asked(members, "remove", name)
+async def remove_member(members: Fleet, name: str) -> None:
+    await request_on_any_member(members, "remove", name)
     members.names.remove(name)
     members.wipe(name)
 
@@ -55,22 +55,22 @@ async def changes(members: Fleet, chance: random.Random) -> str:
     follower = chance.choice([one for one in members.names if one != leader])
     match chance.choice(["comes", "follower goes", "leader goes", "hands over", "is wiped"]):
         case "comes" if len(members.names) < 5:
-            await comes(members, chance)
+            await add_member(members, chance)
             return "comes"
         case "follower goes" if len(members.names) > 3:
-            await goes(members, follower)
+            await remove_member(members, follower)
             return "follower goes"
         case "leader goes" if len(members.names) > 3:
-            await goes(members, leader)
+            await remove_member(members, leader)
             return "leader goes"
         case "is wiped":
-            await asked(members, "remove", follower)
+            await request_on_any_member(members, "remove", follower)
             members.wipe(follower)
             members.start(follower)
             return "is wiped"
         case _:
-            with suppress(Silent, Refused):  # it may lead no more by now
-                await members.ask(leader, "transfer", follower)
+            with suppress(NoResponse, Refused):  # it may lead no more by now
+                await members.send_request(leader, "transfer", follower)
             return "hands over"
 
 
@@ -81,11 +81,11 @@ async def test_members_join_and_leave_under_load(tmp_path: Path, seed: int) -> N
     async with fleet(tmp_path, 3, snapshot_entries=300) as members:
         clients = Clients(members, 6, seed)
         for _ in range(CHANGES):
-            await clients.go_on()
+            await clients.wait_for_writes()
             kind = await changes(members, chance)
             done[kind] = done.get(kind, 0) + 1
             await members.formed()
-        await clients.go_on()
+        await clients.wait_for_writes()
         await clients.stop()
         await clients.check()
         print(f"{done}: {len(clients.acknowledged)} writes")
@@ -114,9 +114,9 @@ async def test_a_member_with_a_corrupt_disk_is_rebuilt_or_replaced(
     async with fleet(tmp_path, 3, snapshot_entries=100) as members:
         clients = Clients(members, 4, 6)
         for _ in range(3):
-            await clients.go_on()
+            await clients.wait_for_writes()
             for name in members.names:
-                await members.ask(name, "snapshot")
+                await members.send_request(name, "snapshot")
         leader = await members.leader()
         torn = next(one for one in members.names if one != leader)
         members.kill(torn)
@@ -124,17 +124,17 @@ async def test_a_member_with_a_corrupt_disk_is_rebuilt_or_replaced(
         members.start(torn)
         if tear is tear_journal:  # with its journal, a member copies the leader's tables instead
             assert await members.ended(torn) != 0
-            said = (tmp_path / f"{torn}.log").read_text()
-            assert "Damaged" in said
-            assert "rejoin it with an empty data directory" in said
-            await clients.go_on()
-            await asked(members, "remove", torn)
+            output = (tmp_path / f"{torn}.log").read_text()
+            assert "Damaged" in output
+            assert "rejoin it with an empty data directory" in output
+            await clients.wait_for_writes()
+            await request_on_any_member(members, "remove", torn)
             members.start(torn)
             assert await members.ended(torn) != 0, "it starts wrongly after all"
             members.start(torn)
             members.wipe(torn)
         await members.formed()
-        await clients.go_on()
+        await clients.wait_for_writes()
         await clients.stop()
         await clients.check()
 
@@ -163,29 +163,31 @@ async def test_a_full_disk_affects_only_one_member(tmp_path: Path) -> None:
     """A file system of 64 MB; where none may be mounted, a limit to what a file may grow to."""
     with small_disk(tmp_path / "n0") as mounted:
         async with fleet(tmp_path, 3, disk_reserve=16 << 20 if mounted else 0) as members:
-            await asked(members, "transfer", "n1")
+            await request_on_any_member(members, "transfer", "n1")
             clients = Clients(members, 4, 7)
-            await clients.go_on()
+            await clients.wait_for_writes()
             if mounted:
                 ballast(tmp_path / "n0", 8 << 20)
                 await asyncio.sleep(2 * CACHE_SECONDS)  # the member caches its last disk check
                 with pytest.raises(Refused, match="DiskFull"):
-                    await members.ask("n0", "add", "c", "notes", "no room")
-                await clients.go_on()
-                before = await members.ask("n0", "local", "c")
-                await clients.go_on()
-                assert await members.ask("n0", "local", "c") > before, "it applies what others do"
+                    await members.send_request("n0", "add", "c", "notes", "no room")
+                await clients.wait_for_writes()
+                before = await members.send_request("n0", "local", "c")
+                await clients.wait_for_writes()
+                assert await members.send_request("n0", "local", "c") > before, (
+                    "it applies what others do"
+                )
                 ballast(tmp_path / "n0", 0)
             else:
                 limit = (tmp_path / "n0" / "raft" / "data.mdb").stat().st_size
                 resource.prlimit(members.running["n0"].pid, resource.RLIMIT_FSIZE, (limit, limit))
             await filled(members, "n0")
-            await clients.go_on()
+            await clients.wait_for_writes()
             if mounted:
                 (tmp_path / "n0" / "ballast").unlink()
             members.start("n0")
             await members.formed()
-            await clients.go_on()
+            await clients.wait_for_writes()
             await clients.stop()
             await clients.check()
 
@@ -195,8 +197,8 @@ async def filled(members: Fleet, name: str) -> None:
     number = 0
     while members.running[name].poll() is None:
         number += 1
-        with suppress(Silent, Refused):
-            await members.ask("n1", "fill", "big", str(number), 400_000, seconds=5.0)
+        with suppress(NoResponse, Refused):
+            await members.send_request("n1", "fill", "big", str(number), 400_000, seconds=5.0)
         assert number < 1000, f"{name} never ends: {members.logs()}"
     assert await members.ended(name) == EXIT_FATAL
 
@@ -209,7 +211,7 @@ async def test_revocations_hold_under_clock_skew(tmp_path: Path) -> None:
     try:
         await members.formed()
         clients = Clients(members, 4, 8)
-        await clients.go_on()
+        await clients.wait_for_writes()
         let_in: list[str] = []
         for number in range(20):
             leader = await members.leader()
@@ -221,7 +223,7 @@ async def test_revocations_hold_under_clock_skew(tmp_path: Path) -> None:
             await until_revoked(members, leader, title)
             if stopped:
                 members.running[other].send_signal(signal.SIGCONT)
-            let_in += [name for name in members.names if await lets_in(members, name, title)]
+            let_in += [name for name in members.names if await grants_access(members, name, title)]
         assert let_in == []
         await clients.stop()
         await clients.check()
@@ -231,13 +233,13 @@ async def test_revocations_hold_under_clock_skew(tmp_path: Path) -> None:
 
 async def until_revoked(members: Fleet, name: str, title: str) -> None:
     for _ in range(20):
-        with suppress(Silent, Refused):
-            await members.ask(name, "revoke", "revoked", title)
+        with suppress(NoResponse, Refused):
+            await members.send_request(name, "revoke", "revoked", title)
             return
     raise AssertionError(f"{name} revokes nothing: {members.logs()}")
 
 
-async def lets_in(members: Fleet, name: str, title: str) -> bool:
-    with suppress(Silent, Refused):
-        return bool(await members.ask(name, "lets in", "revoked", title))
+async def grants_access(members: Fleet, name: str, title: str) -> bool:
+    with suppress(NoResponse, Refused):
+        return bool(await members.send_request(name, "lets in", "revoked", title))
     return False

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
+from tests.cluster.chaos.fleet import Clients, Fleet, NoResponse, Refused, fleet
 
 KILLS = 30
 LONG_KILLS = 200
@@ -37,7 +37,7 @@ async def kills(root: Path, count: int, members_count: int, seed: int) -> None:
     async with fleet(root, members_count, snapshot_entries=300) as members:
         clients = Clients(members, 6, seed)
         for _ in range(count):
-            await clients.go_on()
+            await clients.wait_for_writes()
             await asyncio.sleep(chance.uniform(0, 0.3))
             await kill_one(members, chance)
         await clients.stop()
@@ -61,10 +61,12 @@ async def test_many_kills_lose_nothing(tmp_path: Path, members_count: int, seed:
 
 async def change_role(members: Fleet, chance: random.Random) -> bool:
     """Promote or demote a random member. Returns whether the change was acknowledged."""
-    with suppress(Silent, Refused):
-        asked = chance.choice(list(members.running))
-        target = chance.choice((await members.ask(asked, "status"))["members"])
-        await members.ask(asked, "promote" if target["replica"] else "demote", target["name"])
+    with suppress(NoResponse, Refused):
+        requested = chance.choice(list(members.running))
+        target = chance.choice((await members.send_request(requested, "status"))["members"])
+        await members.send_request(
+            requested, "promote" if target["replica"] else "demote", target["name"]
+        )
         return True
     return False
 
@@ -83,7 +85,7 @@ async def test_kills_during_role_changes_lose_nothing(tmp_path: Path, voters: in
         clients = Clients(members, 4, voters)
         changes = 0
         for _ in range(count):
-            await clients.go_on()
+            await clients.wait_for_writes()
             changes += await change_role(members, chance)
             interrupted = asyncio.create_task(change_role(members, chance))
             await asyncio.sleep(chance.uniform(0, 0.15))
@@ -92,7 +94,7 @@ async def test_kills_during_role_changes_lose_nothing(tmp_path: Path, voters: in
         await clients.stop()
         await clients.check()
         assert changes
-        seen = [(await members.ask(name, "status"))["members"] for name in members.names]
+        seen = [(await members.send_request(name, "status"))["members"] for name in members.names]
         assert len({frozenset((m["name"], m["replica"]) for m in one) for one in seen}) == 1
 
 
@@ -100,12 +102,12 @@ async def test_a_frozen_replica_blocks_no_write_snapshot_or_revocation(tmp_path:
     async with fleet(tmp_path, 1, replicas=1) as members:
         members.running["r0"].send_signal(signal.SIGSTOP)
         for at in range(40):
-            await members.ask("n0", "fill", "large", str(at), 500_000)
-        await members.ask("n0", "snapshot")
-        await members.ask("n0", "revoke", "keys", "one")
+            await members.send_request("n0", "fill", "large", str(at), 500_000)
+        await members.send_request("n0", "snapshot")
+        await members.send_request("n0", "revoke", "keys", "one")
         members.running["r0"].send_signal(signal.SIGCONT)
-        assert not await members.ask("r0", "lets in", "keys", "one")
-        await members.alike()
+        assert not await members.send_request("r0", "lets in", "keys", "one")
+        await members.wait_until_converged()
 
 
 async def test_a_paused_and_resumed_leader_preserves_linearizability(tmp_path: Path) -> None:
@@ -113,12 +115,12 @@ async def test_a_paused_and_resumed_leader_preserves_linearizability(tmp_path: P
         clients = Clients(members, 4, 5)
         stopped = await members.leader()
         members.running[stopped].send_signal(signal.SIGSTOP)
-        await clients.go_on()
+        await clients.wait_for_writes()
         await asyncio.sleep(2)
         members.running[stopped].send_signal(signal.SIGCONT)
         for _ in range(10):
-            with suppress(Silent, Refused):
-                await members.ask(stopped, "read", "c")
+            with suppress(NoResponse, Refused):
+                await members.send_request(stopped, "read", "c")
         await asyncio.sleep(1)
         await clients.stop()
         await clients.check()

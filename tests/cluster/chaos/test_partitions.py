@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.chaos.fleet import ANSWER_SECONDS, Clients, Fleet, Refused, Silent
+from tests.cluster.chaos.fleet import ANSWER_SECONDS, Clients, Fleet, NoResponse, Refused
 from tests.cluster.chaos.nets import Namespaces, Net, Proxies, may_make_namespaces
 
 BRIEFLY = 1.0
@@ -46,9 +46,9 @@ async def cluster(root: Path, kind: Kind) -> AsyncIterator[tuple[Fleet, Net, Cli
         await net.make()
         await fleet.formed()
         clients = Clients(fleet, 4, 9)
-        await clients.go_on()
+        await clients.wait_for_writes()
         yield fleet, net, clients
-        await clients.go_on()
+        await clients.wait_for_writes()
         await clients.stop()
         await clients.check()
     finally:
@@ -61,14 +61,14 @@ async def lonely(fleet: Fleet, name: str, seconds: float) -> None:
     await fleet.knows(name, lambda status: not status["quorum"])
 
     async def refused(*question: str) -> None:
-        with pytest.raises((Refused, Silent)):
-            await fleet.ask(name, *question, seconds=seconds)
+        with pytest.raises((Refused, NoResponse)):
+            await fleet.send_request(name, *question, seconds=seconds)
 
     await asyncio.gather(
         refused("add", "c", "notes", f"lonely {uuid.uuid4()}"), refused("read", "c")
     )
-    assert await fleet.ask(name, "local", "c") > 0
-    assert not await fleet.ask(name, "lease")
+    assert await fleet.send_request(name, "local", "c") > 0
+    assert not await fleet.send_request(name, "lease")
 
 
 async def cut_and_mend(
@@ -86,12 +86,12 @@ async def cut_and_mend(
     name = leader if leads else next(one for one in fleet.names if one != leader)
     change(net, name)
     try:
-        await clients.go_on()
+        await clients.wait_for_writes()
         await lonely(fleet, name, seconds)
-        await clients.go_on()
+        await clients.wait_for_writes()
     finally:
         back(net, name)
-    await clients.go_on()
+    await clients.wait_for_writes()
 
 
 async def all_apart(fleet: Fleet, net: Net, clients: Clients) -> None:
@@ -107,7 +107,7 @@ async def all_apart(fleet: Fleet, net: Net, clients: Clients) -> None:
     finally:
         for name in fleet.names:
             net.mend(name)
-    await clients.go_on()
+    await clients.wait_for_writes()
 
 
 async def flap(fleet: Fleet, net: Net, clients: Clients, times: int) -> None:
@@ -117,13 +117,13 @@ async def flap(fleet: Fleet, net: Net, clients: Clients, times: int) -> None:
         net.cut(name)
         await asyncio.sleep(0.7)
         net.mend(name)
-        await clients.go_on()
+        await clients.wait_for_writes()
 
 
 @every_kind
 async def test_the_cluster_recovers_from_each_kind_of_partition(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):
-        for change, back in ((kind.cut, kind.mend), (kind.deafen, kind.hear)):
+        for change, back in ((kind.cut, kind.mend), (kind.block_inbound, kind.unblock_inbound)):
             for leads in (True, False):
                 await cut_and_mend(fleet, net, clients, change, back, leads=leads, seconds=BRIEFLY)
                 await fleet.formed()
@@ -138,7 +138,9 @@ async def test_a_partitioned_member_serves_only_local_reads(
     tmp_path: Path, kind: Kind, way: str, leads: bool
 ) -> None:
     """Its writes and barriers never succeed, even if the caller outwaits the store deadline."""
-    change, back = (kind.cut, kind.mend) if way == "off" else (kind.deafen, kind.hear)
+    change, back = (
+        (kind.cut, kind.mend) if way == "off" else (kind.block_inbound, kind.unblock_inbound)
+    )
     async with cluster(tmp_path, kind) as (fleet, net, clients):
         await cut_and_mend(fleet, net, clients, change, back, leads=leads, seconds=ANSWER_SECONDS)
 

@@ -26,9 +26,9 @@ def open_journal(path: Path) -> Journal:
 
 @pytest.fixture
 def journal(tmp_path: Path) -> Journal:
-    made = open_journal(tmp_path / "raft")
-    made.begin(FIRST, ME)
-    return made
+    created = open_journal(tmp_path / "raft")
+    created.begin(FIRST, ME)
+    return created
 
 
 def test_a_crash_discards_unsynced_entries(journal: Journal, tmp_path: Path) -> None:

@@ -43,12 +43,12 @@ class Member:
         self.sent.append(message)
         return True
 
-    def hear(self, kind: str, **fields: Any) -> None:
+    def receive(self, kind: str, **fields: Any) -> None:
         self.guard.incoming("1/b", {"type": kind, **fields})
 
     def entries(self, before: int, term: int | None, *entries: tuple[int, int]) -> None:
         """From the leader of term 3: entries (index, term) behind one of `term` at `before`."""
-        self.hear(
+        self.receive(
             "append_entries",
             term=3,
             commit_index=5,
@@ -60,15 +60,15 @@ class Member:
 
 @pytest.fixture
 def member(tmp_path: Path) -> Iterator[Member]:
-    made = Member(tmp_path)
-    yield made
-    made.journal.close()
+    instance = Member(tmp_path)
+    yield instance
+    instance.journal.close()
 
 
 @pytest.mark.parametrize("piece", [None, (b"", False, False), (b"", False, True)])
 def test_a_snapshot_chunk_does_not_advance_the_commit_index(member: Member, piece: object) -> None:
     """C1: it says nothing about what is behind the journal's last common entry."""
-    member.hear("append_entries", term=3, commit_index=9, serialized=piece)
+    member.receive("append_entries", term=3, commit_index=9, serialized=piece)
     assert member.delivered[0]["commit_index"] == 0
 
 
@@ -124,25 +124,25 @@ def test_a_gap_requests_entries_from_the_end_of_the_log(member: Member) -> None:
 def test_an_acknowledgment_from_another_term_is_ignored(member: Member) -> None:
     """C10."""
     fields = {"next_node_idx": 5, "reset": False, "success": True}
-    member.hear("next_node_idx", term=2, **fields)
+    member.receive("next_node_idx", term=2, **fields)
     assert not member.delivered
-    member.hear("next_node_idx", term=3, **fields)
+    member.receive("next_node_idx", term=3, **fields)
     assert len(member.delivered) == 1
 
 
 def test_a_duplicate_vote_is_ignored(member: Member) -> None:
     """L3."""
     for _ in range(2):
-        member.hear("response_vote", term=3)
+        member.receive("response_vote", term=3)
     assert len(member.delivered) == 1
 
 
 @pytest.mark.parametrize("kind", [b"\x01", b"\x02", b"\x03", b""])
 def test_only_transactions_are_accepted_as_forwarded_commands(member: Member, kind: bytes) -> None:
     """A member changes through the leader's own hands, a version never (C13, S4)."""
-    member.hear("apply_command", command=kind + b"x", request_id=1)
+    member.receive("apply_command", command=kind + b"x", request_id=1)
     assert not member.delivered
-    member.hear("apply_command", command=b"\x00x", request_id=1)
+    member.receive("apply_command", command=b"\x00x", request_id=1)
     assert len(member.delivered) == 1
 
 
@@ -158,8 +158,8 @@ def test_the_journal_is_synced_before_an_acknowledgment_or_vote(
         return True
 
     monkeypatch.setattr(member.guard, "_send", send)
-    answer = {"next_node_idx": 6, "reset": False, "success": True}
-    member.guard.outgoing("1/b", {"type": "next_node_idx", **answer})
+    response = {"next_node_idx": 6, "reset": False, "success": True}
+    member.guard.outgoing("1/b", {"type": "next_node_idx", **response})
     member.guard.outgoing("1/b", {"type": "response_vote", "term": 3})
     assert order == ["synced", "sent"] * 2
 

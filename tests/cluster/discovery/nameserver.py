@@ -33,18 +33,18 @@ class Nameserver(asyncio.DatagramProtocol):
             return
         query = dns.message.from_wire(data)
         question = query.question[0]
-        answer = dns.message.make_response(query)
+        response = dns.message.make_response(query)
         kind = dns.rdatatype.to_text(question.rdtype)
         name = question.name.to_text(omit_final_dot=True)
         records = self.zone.get((name, kind))
         if self.fails:
-            answer.set_rcode(dns.rcode.SERVFAIL)
+            response.set_rcode(dns.rcode.SERVFAIL)
         elif records:
-            answer.answer.append(dns.rrset.from_text_list(question.name, 30, "IN", kind, records))
+            response.answer.append(dns.rrset.from_text_list(question.name, 30, "IN", kind, records))
         elif not any(known == name for known, _ in self.zone):
-            answer.set_rcode(dns.rcode.NXDOMAIN)
+            response.set_rcode(dns.rcode.NXDOMAIN)
         assert self._transport is not None
-        self._transport.sendto(answer.to_wire(), address)
+        self._transport.sendto(response.to_wire(), address)
 
 
 @asynccontextmanager

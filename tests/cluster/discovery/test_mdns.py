@@ -14,7 +14,7 @@ SERVICE = f"_store{os.getpid()}._tcp.local."
 """Of this run alone: others on this machine announce the same names."""
 
 
-async def _sees(mdns: Mdns, expected: list[Peer]) -> None:
+async def _wait_for_peers(mdns: Mdns, expected: list[Peer]) -> None:
     async with asyncio.timeout(120):
         while await mdns.peers() != expected:  # noqa: ASYNC110 - the network tells nobody
             await asyncio.sleep(0.05)
@@ -26,12 +26,12 @@ async def test_nodes_discover_each_other_and_detect_a_departure() -> None:
     try:
         second = await Mdns.open(SERVICE, two.host, two)
         try:
-            await _sees(first, [one, two])
-            await _sees(second, [one, two])
+            await _wait_for_peers(first, [one, two])
+            await _wait_for_peers(second, [one, two])
             assert await first.find("two") == [two]
         finally:
             await second.close()
-        await _sees(first, [one])
+        await _wait_for_peers(first, [one])
         assert await first.find("two", wait_s=0.0) == []
     finally:
         await first.close()
@@ -43,7 +43,7 @@ async def test_two_nodes_with_the_same_name_are_both_discovered() -> None:
     try:
         second = await Mdns.open(SERVICE, same.host, same)
         try:
-            await _sees(first, [one, same])
+            await _wait_for_peers(first, [one, same])
         finally:
             await second.close()
     finally:

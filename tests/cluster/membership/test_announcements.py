@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from cluster.membership.connection_manager import ADDRESSES, AddressBook
-from tests.cluster.members import Members, Seen, peers_of
+from tests.cluster.members import FakeDiscovery, Members, peers_of
 from tests.cluster.membership.test_identity import names, put, restart, short_waits as short_waits
 from tests.ports import free_port
 from tests.support.polling import eventually
@@ -47,7 +47,7 @@ async def test_announced_clones_do_not_replace_absent_members(members, clones, r
     await members.join("r", a, replica=True)
     await put(a, "before")
     await members.close()
-    seen = Seen(*await clone(members, clones, running))
+    seen = FakeDiscovery(*await clone(members, clones, running))
     for name in set(members.nodes) - set(absent):
         await restart(members, name, **announced(seen))
     await seen.rounds(20)
@@ -67,7 +67,7 @@ async def test_announced_clones_do_not_replace_absent_members(members, clones, r
 
 @pytest.mark.parametrize("moved", ["c", "bc", "abc"])
 async def test_members_rejoin_at_new_addresses(members, moved):
-    seen = Seen()
+    seen = FakeDiscovery()
     await members.three(**announced(seen))
     await asyncio.gather(*(members.nodes[name].close() for name in moved))
     for name in moved:
@@ -82,7 +82,7 @@ async def test_members_rejoin_at_new_addresses(members, moved):
 
 
 async def test_a_moved_member_finds_a_leader_that_joined_in_its_absence(members):
-    seen = Seen()
+    seen = FakeDiscovery()
     a, _, c = await members.three(**announced(seen))
     await c.close()
     await members.join("d", a, **announced(seen))

@@ -11,13 +11,13 @@ from cluster.discovery import Discovery, Peer
 from cluster.maintenance import recovery
 from cluster.membership import forming
 from cluster.membership.promises import load_promise, save_promise
-from tests.cluster.members import Members, Seen, get, known, peers_of
+from tests.cluster.members import FakeDiscovery, Members, get, known, peers_of
 from tests.cluster.tables import Counter, increment
 from tests.support.polling import eventually
 
 
 @pytest.fixture(autouse=True)
-def _looks_often(monkeypatch: pytest.MonkeyPatch) -> None:
+def _short_discovery_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(forming, "GATHER_SECONDS", 0.05)
 
 
@@ -30,7 +30,7 @@ def joined(node: Node) -> bool:
 
 
 async def test_three_fresh_nodes_form_one_cluster(members: Members) -> None:
-    seen = Seen()
+    seen = FakeDiscovery()
     nodes = [await fresh(members, name, seen) for name in ("b", "c", "a")]
     with pytest.raises(NoLeader):
         _ = nodes[0].raft
@@ -46,7 +46,7 @@ async def test_three_fresh_nodes_form_one_cluster(members: Members) -> None:
 async def test_nodes_form_a_cluster_when_discovery_returns_their_host_names(
     members: Members,
 ) -> None:
-    seen = Seen()
+    seen = FakeDiscovery()
     nodes = [await fresh(members, name, seen, expect=2) for name in ("a", "b")]
     seen.found = [Peer(node.settings.name, "localhost", node.address[1]) for node in nodes]
     await eventually(lambda: all(map(joined, nodes)) or "found a, b" in nodes[0].waits_for)
@@ -54,7 +54,7 @@ async def test_nodes_form_a_cluster_when_discovery_returns_their_host_names(
 
 
 async def test_too_few_fresh_nodes_form_nothing(members: Members) -> None:
-    seen = Seen()
+    seen = FakeDiscovery()
     nodes = [await fresh(members, name, seen) for name in ("a", "b")]
     seen.found = peers_of(*nodes)
     await eventually(lambda: all(node.status().lacks == 1 for node in nodes))
@@ -77,7 +77,7 @@ async def test_a_fresh_node_joins_an_existing_cluster_regardless_of_expect(
 
 async def test_a_bootstrap_promise_is_exclusive_and_survives_a_restart(members: Members) -> None:
     """Kept across a restart; without it two nodes could form with the same third."""
-    seen = Seen()
+    seen = FakeDiscovery()
     c = await fresh(members, "c", seen)
     save_promise(c.settings.directory, "a")
     c = await members.reopen("c", clustering=True, expect=3, discovery=seen)
@@ -90,7 +90,7 @@ async def test_a_bootstrap_promise_is_exclusive_and_survives_a_restart(members: 
 
 
 async def test_two_nodes_of_one_name_do_not_form(members: Members) -> None:
-    seen = Seen()
+    seen = FakeDiscovery()
     first = await fresh(members, "a", seen, expect=2)
     second = await members.open(
         "a", directory=members.root / "other", clustering=True, expect=2, discovery=seen
@@ -102,7 +102,7 @@ async def test_two_nodes_of_one_name_do_not_form(members: Members) -> None:
 
 
 async def test_a_node_with_a_journal_never_forms(members: Members) -> None:
-    seen = Seen()
+    seen = FakeDiscovery()
     b = await members.open("b")
     await b.store.transact(increment, "c")
     cluster = b.status().cluster
@@ -116,15 +116,15 @@ async def test_repeated_connection_refusals_are_logged_once(
 ) -> None:
     a = await members.open("a")
     secret = b"another secret than theirs"
-    seen = Seen(a)
+    seen = FakeDiscovery(a)
     b = await members.open("b", secret=secret, clustering=True, expect=2, discovery=seen)
     where = "{}:{}".format(*a.address)
     await eventually(lambda: where in b.status().refused)
     assert "different cluster secret" in b.status().refused[where]
     await seen.rounds(3)
-    said = [record for record in caplog.records if "no link with" in record.getMessage()]
-    assert len(said) == 1
-    assert said[0].levelname == "WARNING"
+    records = [record for record in caplog.records if "no link with" in record.getMessage()]
+    assert len(records) == 1
+    assert records[0].levelname == "WARNING"
     assert a.status().refused == {}
     await a.close()
     await eventually(lambda: b.status().refused == {})
@@ -154,7 +154,7 @@ async def test_a_fresh_node_ignores_the_survivor_of_a_recovered_cluster(members:
 
 @pytest.mark.parametrize("turns", range(1, 8))
 async def test_waiting_for_a_cluster_can_be_canceled(members: Members, turns: int) -> None:
-    node = await fresh(members, "a", Seen())
+    node = await fresh(members, "a", FakeDiscovery())
     waiting = asyncio.create_task(node.store.barrier())
     for _ in range(turns):
         await asyncio.sleep(0)

@@ -15,7 +15,7 @@ from cluster.membership.connection_manager import ADDRESSES, AddressBook, Connec
 from cluster.membership.membership import SERVICE as MEMBERS
 from cluster.transport.raft_connections import RaftConnection
 from cluster.transport.streams import RAFT
-from tests.cluster.members import Members, Seen, peers_of, written
+from tests.cluster.members import FakeDiscovery, Members, peers_of, written
 from tests.cluster.tables import Counter
 from tests.ports import free_port
 from tests.support.polling import eventually
@@ -281,7 +281,7 @@ async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monk
 @pytest.mark.parametrize("how", ["restore", "recover"])
 async def test_a_replica_follows_only_a_descendant_of_its_cluster(members, how):
     a = await members.open("a")
-    seen = Seen()
+    seen = FakeDiscovery()
     replica = await members.join("r", a, replica=True, discovery=seen)
     await put(a, "saved")
     shutil.copytree(await a.snapshot(), members.root / "backup")
@@ -360,7 +360,7 @@ async def test_a_node_that_was_never_added_leaves_without_its_namesake(members):
 @pytest.mark.parametrize("resynchronizing", [False, True])
 async def test_a_replica_ignores_a_staging_hub_on_its_network(members, resynchronizing):
     a = await members.open("a")
-    seen = Seen()
+    seen = FakeDiscovery()
     ambient = {"discovery": seen, "discovers_other_clusters": True}
     replica = await members.join("r", a, replica=True, **ambient)
     shutil.copytree(await a.snapshot(), members.root / "backup")
@@ -380,7 +380,7 @@ async def test_a_replica_ignores_a_staging_hub_on_its_network(members, resynchro
 async def test_a_replica_ignores_an_older_copy_of_its_voter(members):
     await members.open("a")
     await save(members, "a")
-    a, seen = members.nodes["a"], Seen()
+    a, seen = members.nodes["a"], FakeDiscovery()
     replica = await members.join("r", a, replica=True, discovery=seen)
     seen.found = peers_of(await start_copy(members, "a", "staging"))
     await put(replica, "one", "two")

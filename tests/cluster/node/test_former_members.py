@@ -4,7 +4,7 @@ import pytest
 
 from cluster import NotJoined, markers
 from cluster.discovery import Peer
-from tests.cluster.members import Seen, get, peers_of
+from tests.cluster.members import FakeDiscovery, get, peers_of
 from tests.cluster.tables import Counter, increment
 from tests.support.polling import eventually
 
@@ -36,7 +36,7 @@ async def test_discovery_ignores_a_former_member(members):
     await a.store.transact(increment, "c")
     await (await members.join("b", a)).leave()
     b = await members.reopen("b")
-    seen = Seen(b)
+    seen = FakeDiscovery(b)
     c = await members.open("c", clustering=True, discovery=seen, expect=3)
     await eventually(lambda: bool(c.waits_for) or c.has_cluster)
     assert c.waits_for == "3 fresh nodes, found c"
@@ -54,7 +54,7 @@ async def test_discovery_does_not_join_the_new_cluster_of_a_former_member_by_mis
     b.start_new_cluster()
     b = await members.reopen("b")
     await a.close()
-    seen = Seen(b)
+    seen = FakeDiscovery(b)
     seen.found.append(
         Peer("a", "localhost", a.address[1]) if listed_by == "name" else Peer("", *a.address)
     )

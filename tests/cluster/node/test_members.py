@@ -18,7 +18,7 @@ from cluster.membership.membership import PROBE_FAILURES_MAX
 from cluster.membership.membership_messages import NodeState, decode_reply
 from cluster.transport.handshake import Link
 from cluster.transport.streams import FrameWriter
-from tests.cluster.members import SECONDS, Members, Seen, get, peers_of, written
+from tests.cluster.members import SECONDS, FakeDiscovery, Members, get, peers_of, written
 from tests.cluster.tables import Counter, Note, increment, put
 from tests.support.polling import eventually
 
@@ -167,7 +167,7 @@ async def test_members_rediscover_each_other_after_all_addresses_change(members:
     nodes = await members.three()
     await nodes[0].store.transact(increment, "c")
     await members.close()
-    seen = Seen()
+    seen = FakeDiscovery()
     moved = [await members.open(name, discovery=seen) for name in "abc"]
     assert {node.address for node in moved}.isdisjoint(node.address for node in nodes)
     seen.found = peers_of(*moved)
@@ -414,17 +414,22 @@ async def test_a_partitioned_member_rejects_writes_and_limits_stale_reads(
     await eventually(lambda: cut.cut_off)
     with monkeypatch.context() as patch:
         patch.setattr("cluster.store.DEADLINE_SECONDS", 10 * SECONDS)  # it does not wait for this
-        for asked in (cut.store.barrier(), cut.store.transact(put, Note(shelf="s", title="no"))):
+        for requested in (
+            cut.store.barrier(),
+            cut.store.transact(put, Note(shelf="s", title="no")),
+        ):
             with pytest.raises(NoLeader):
-                await asyncio.wait_for(asked, SECONDS)
+                await asyncio.wait_for(requested, SECONDS)
     assert cut.allows_stale_reads()
     await other.store.revoke(put, Note(shelf="s", title="revoked"))
     late = other.stale_members(revoked.pop())
     assert list(late) == [cut.settings.name]
     assert get(cut, Note, "s", "revoked") is None
-    said = time.monotonic() + late[cut.settings.name]
+    reported_deadline = time.monotonic() + late[cut.settings.name]
     contact = cut.raft.contact
-    assert contact.current_until + SECONDS <= said, "it would go on for longer than others say"
+    assert contact.current_until + SECONDS <= reported_deadline, (
+        "it would go on for longer than others say"
+    )
     contact.current_until = time.monotonic() - SECONDS
     assert not cut.allows_stale_reads()
     assert not leader.cut_off

@@ -12,7 +12,7 @@ from cluster.consensus import contact, snapshots
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.membership import roles, versions
 from cluster.storage import log_entries
-from tests.cluster.members import Seen, get, known, peers_of, written
+from tests.cluster.members import FakeDiscovery, get, known, peers_of, written
 from tests.cluster.network import SlowNetwork
 from tests.cluster.tables import Counter, Note, increment, put
 from tests.support.polling import eventually
@@ -170,7 +170,7 @@ async def test_replicas_do_not_keep_a_minority_in_power(members):
 
 
 async def test_a_replica_neither_forms_a_cluster_nor_counts_toward_expect(members):
-    seen = Seen()
+    seen = FakeDiscovery()
     first = await members.open("0", replica=True, discovery=seen)
     last = await members.open("z", replica=True, discovery=seen)
     a = await members.open("a", clustering=True, expect=2, discovery=seen)

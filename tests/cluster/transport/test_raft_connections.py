@@ -24,7 +24,7 @@ KEY = derive_key(b"a secret of the whole cluster")
 PEER = Hello(cluster="c", member="1/b", name="b", version="", schema=1, address=("", 0))
 
 
-class Ends:
+class ConnectionPair:
     """A wire, and the other end of it."""
 
     def __init__(self) -> None:
@@ -57,14 +57,14 @@ class Ends:
 
 
 @pytest.fixture
-def ends() -> Iterator[Ends]:
-    made = Ends()
-    yield made
-    made.wires.close()
-    made.other.close()
+def ends() -> Iterator[ConnectionPair]:
+    instance = ConnectionPair()
+    yield instance
+    instance.wires.close()
+    instance.other.close()
 
 
-def test_fragmented_frames_are_reassembled(ends: Ends) -> None:
+def test_fragmented_frames_are_reassembled(ends: ConnectionPair) -> None:
     sent = ends.theirs.seal(b"first") + ends.theirs.seal(b"") + ends.theirs.seal(b"x" * 1000)
     for at in range(0, len(sent), 7):
         ends.other.sendall(sent[at : at + 7])
@@ -72,7 +72,7 @@ def test_fragmented_frames_are_reassembled(ends: Ends) -> None:
     assert ends.heard == [b"first", b"", b"x" * 1000]
 
 
-def test_frames_for_a_slow_reader_are_buffered_and_delivered(ends: Ends) -> None:
+def test_frames_for_a_slow_reader_are_buffered_and_delivered(ends: ConnectionPair) -> None:
     frames = [bytes([at]) * 500_000 for at in range(8)]
     for frame in frames:
         assert ends.wires.send("1/b", frame)
@@ -95,7 +95,7 @@ def test_frames_for_a_slow_reader_are_buffered_and_delivered(ends: Ends) -> None
 @pytest.mark.parametrize(
     "sent", [b"\xff" * 8, (FRAME_BYTES_MAX + 17).to_bytes(4, "big"), b"\0\0\0\x20" + b"x" * 32]
 )
-def test_a_malformed_frame_closes_the_connection(ends: Ends, sent: bytes) -> None:
+def test_a_malformed_frame_closes_the_connection(ends: ConnectionPair, sent: bytes) -> None:
     ends.other.sendall(sent)
     ends.poll(2)
     assert ends.events == ["connected 1/b", "ended 1/b"]
@@ -103,9 +103,9 @@ def test_a_malformed_frame_closes_the_connection(ends: Ends, sent: bytes) -> Non
     assert not ends.heard
 
 
-def test_a_new_connection_replaces_the_previous_one(ends: Ends) -> None:
+def test_a_new_connection_replaces_the_previous_one(ends: ConnectionPair) -> None:
     """C11: the older one must deliver nothing any more."""
-    other = Ends()
+    other = ConnectionPair()
     mine, theirs = socket.socketpair()
     mine.setblocking(False)
     ends.other.sendall(ends.theirs.seal(b"late"))
@@ -119,7 +119,7 @@ def test_a_new_connection_replaces_the_previous_one(ends: Ends) -> None:
 
 
 def test_the_idle_timeout_ignores_a_local_pause(
-    ends: Ends, monkeypatch: pytest.MonkeyPatch
+    ends: ConnectionPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.monotonic()
     monkeypatch.setattr("cluster.transport.raft_connections.time.monotonic", lambda: now)
@@ -133,14 +133,14 @@ def test_the_idle_timeout_ignores_a_local_pause(
     assert not ends.wires.has("1/b")
 
 
-def test_a_disconnect_by_the_peer_is_reported(ends: Ends) -> None:
+def test_a_disconnect_by_the_peer_is_reported(ends: ConnectionPair) -> None:
     ends.other.close()
     ends.poll(2)
     assert ends.events[-1] == "ended 1/b"
 
 
 @pytest.mark.parametrize("trigger", ["flush", "large frame", "close"])
-def test_held_frames_are_written_in_order(ends: Ends, trigger: str) -> None:
+def test_held_frames_are_written_in_order(ends: ConnectionPair, trigger: str) -> None:
     ends.wires.can_hold = lambda: True
     assert ends.wires.send("1/b", b"ping")
     assert ends.wires.send("1/b", b"pong")

@@ -104,14 +104,14 @@ class Filled:
         self, name: str, version: str, pages: Mapping[str, bytes], organization: str | None = None
     ) -> None:
         where = f"/repos/{organization}" if organization else ""
-        answer = self.node.request(
+        response = self.node.request(
             "POST",
             f"/api{where}/packages/{name}/releases/{version}/docs",
             key=self.mara,
             body=docs_archive(pages),
             headers={"content-type": "application/octet-stream", "accept": "application/json"},
         )
-        assert answer.status == 201, answer.body
+        assert response.status == 201, response.body
 
 
 def fill(node: RunningNode) -> Filled:

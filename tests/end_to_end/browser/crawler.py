@@ -21,7 +21,7 @@ from playwright.sync_api import Error, Page
 from hexhub.http.routes import Router
 from hexhub.sites import web
 from tests.end_to_end.browser.roles_hub import RolesHub
-from tests.end_to_end.browser.tabs import BackgroundTab, RenderedTab, Shown
+from tests.end_to_end.browser.tabs import BackgroundTab, PageContent, RenderedTab
 
 ROUTER = Router(web.routes())
 CATCH_ALL = "/{path*}"
@@ -96,7 +96,7 @@ class Crawler:
         site: RolesHub,
         role: str,
         page: Page,
-        values: Callable[[Submit, Shown], dict[str, str]],
+        values: Callable[[Submit, PageContent], dict[str, str]],
         shared: set[object],
     ) -> None:
         self.failures: list[str] = []
@@ -136,7 +136,7 @@ class Crawler:
                 if _add(self._seen, submit):
                     self._enqueue((*trail, submit), submit)
 
-    def _has_same_role(self, step: Step, shown: Shown) -> bool:
+    def _has_same_role(self, step: Step, shown: PageContent) -> bool:
         if isinstance(step, Submit) and step.pattern in CHANGES_ROLE:
             return False
         return shown.url.startswith(self._site.hub.url) and shown.user == self._role
@@ -179,7 +179,7 @@ class Crawler:
 
         return self._site.run(request())
 
-    def _take(self, tab: Tab, step: Step, shown: Shown | None) -> Shown:
+    def _take(self, tab: Tab, step: Step, shown: PageContent | None) -> PageContent:
         if isinstance(step, Submit):
             self._changed |= step.method == "POST"
             index = [Submit.of(button) for button in shown.buttons].index(step)

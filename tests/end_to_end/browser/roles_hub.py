@@ -118,9 +118,9 @@ class RolesHub:
 
     async def api(self, user: str, method: str, path: str, value: object = None) -> Any:
         body = {"data": value} if isinstance(value, bytes) else {"json": value}
-        answer = await self.people[user].request(method, f"/api{path}", **body)
-        assert answer.status < 300, (method, path, answer.status, answer.body)
-        return answer.value
+        response = await self.people[user].request(method, f"/api{path}", **body)
+        assert response.status < 300, (method, path, response.status, response.body)
+        return response.value
 
     async def operator(self, method: str, path: str, value: object = None) -> Any:
         return await self.api("operator", method, f"/admin{path}", value)
@@ -180,7 +180,7 @@ class RolesHub:
                 address = f"{name}@{domain}.example"
                 await store.transact(emails.add, OPERATOR, name, address, now, verified=verified)
             await grants.exchange(hub, self.people[name])
-        await grants.let_in(hub, "writer")
+        await grants.authorize_device(hub, "writer")
         for name in ("reader", "federated"):
             await store.transact(identities.link, OPERATOR, name, self.sso.url, name, name, now)
         # A change of the reported address would cancel the links that `links_for` creates.

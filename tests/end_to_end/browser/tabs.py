@@ -68,7 +68,7 @@ return load(url, {method: "POST", body: multipart ? data : new URLSearchParams(d
 
 
 @dataclass(frozen=True)
-class Shown:
+class PageContent:
     """A page's content. `warns` marks a lockout warning, and `code` is its first listed code."""
 
     status: int
@@ -91,16 +91,16 @@ class RenderedTab:
     def __init__(self, page: Page) -> None:
         self._page = page
 
-    def open(self, url: str) -> Shown:
+    def open(self, url: str) -> PageContent:
         return self._read(self._page.goto(url, wait_until="domcontentloaded").status)
 
-    def submit(self, index: int, values: dict[str, str]) -> Shown:
+    def submit(self, index: int, values: dict[str, str]) -> PageContent:
         with self._page.expect_navigation(wait_until="domcontentloaded") as response:
             _evaluate(self._page, CLICK, index=index, values=values)
         return self._read(response.value.status)
 
-    def _read(self, status: int) -> Shown:
-        return Shown(status, **_evaluate(self._page, "return read(document, location.href)"))
+    def _read(self, status: int) -> PageContent:
+        return PageContent(status, **_evaluate(self._page, "return read(document, location.href)"))
 
 
 class BackgroundTab:
@@ -110,8 +110,8 @@ class BackgroundTab:
         self._page = context.new_page()
         self._page.goto("/robots.txt")  # the hub's origin, without a content security policy
 
-    def open(self, url: str) -> Shown:
-        return Shown(**_evaluate(self._page, "return load(url)", url=url))
+    def open(self, url: str) -> PageContent:
+        return PageContent(**_evaluate(self._page, "return load(url)", url=url))
 
-    def submit(self, index: int, values: dict[str, str]) -> Shown:
-        return Shown(**_evaluate(self._page, SEND, index=index, values=values))
+    def submit(self, index: int, values: dict[str, str]) -> PageContent:
+        return PageContent(**_evaluate(self._page, SEND, index=index, values=values))

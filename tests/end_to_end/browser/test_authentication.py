@@ -96,8 +96,8 @@ def page(node: RunningNode, chromium: Browser, secrets: dict[str, str]) -> Itera
 
 
 def test_a_device_is_authorized_with_two_clicks(node: RunningNode, page: Page) -> None:
-    asked = _post(node, "device_authorization", client_id=MIX, scope="api repositories")
-    page.goto(asked["verification_uri_complete"])
+    authorization = _post(node, "device_authorization", client_id=MIX, scope="api repositories")
+    page.goto(authorization["verification_uri_complete"])
     page.click("main form button")
     page.wait_for_url("**/oauth/device/authorize**")
     page.click("button[value=approve]")
@@ -108,12 +108,12 @@ def test_an_external_oauth_client_receives_its_authorization_code(
     node: RunningNode, page: Page, application: str
 ) -> None:
     """The policy of the page must allow the form to lead there, and nowhere else."""
-    made = node.command(
+    created = node.command(
         "client", "create", "Build server", "--redirect-uri", application, "--scope", "api:read"
     )
     digest = hashlib.sha256(VERIFIER.encode()).digest()
     query = {
-        "client_id": made.split()[1],
+        "client_id": created.split()[1],
         "redirect_uri": application,
         "response_type": "code",
         "scope": "api:read",
@@ -135,8 +135,8 @@ def test_an_external_oauth_client_receives_its_authorization_code(
         redirect_uri=application,
         code_verifier=VERIFIER,
     )
-    answer = node.request("GET", "/api/users/me", key=f"Bearer {tokens['access_token']}")
-    assert answer.json()["username"] == "mara"
+    response = node.request("GET", "/api/users/me", key=f"Bearer {tokens['access_token']}")
+    assert response.json()["username"] == "mara"
 
 
 def test_a_new_api_key_is_shown_only_once(node: RunningNode, page: Page) -> None:
@@ -200,8 +200,8 @@ def test_sign_in_requires_the_password_and_a_two_factor_code(
 def test_a_password_link_lets_the_user_set_a_password_and_sign_in(
     node: RunningNode, chromium: Browser
 ) -> None:
-    made = node.command("user", "create", "nadia", "--email", "nadia@example.org")
-    (link,) = re.findall(r"http\S+/password/new\S+", made)
+    created = node.command("user", "create", "nadia", "--email", "nadia@example.org")
+    (link,) = re.findall(r"http\S+/password/new\S+", created)
     context = chromium.new_context(base_url=node.url)
     context.set_default_timeout(PATIENCE_MS)
     page = context.new_page()
@@ -221,7 +221,7 @@ def test_a_password_link_lets_the_user_set_a_password_and_sign_in(
 def _post(node: RunningNode, path: str, **fields: str) -> dict[str, str]:
     headers = {"content-type": "application/json", "accept": "application/json"}
     body = json.dumps(fields).encode()
-    answer = node.request("POST", f"/api/oauth/{path}", body=body, headers=headers)
-    assert answer.status == 200, answer.body
-    found: dict[str, str] = answer.json()
+    response = node.request("POST", f"/api/oauth/{path}", body=body, headers=headers)
+    assert response.status == 200, response.body
+    found: dict[str, str] = response.json()
     return found

@@ -14,7 +14,7 @@ from tests.end_to_end.browser import roles_hub
 from tests.end_to_end.browser.conftest import PATIENCE_MS
 from tests.end_to_end.browser.crawler import ROUTER, Crawler, Submit
 from tests.end_to_end.browser.roles_hub import ROLES, RolesHub
-from tests.end_to_end.browser.tabs import Shown
+from tests.end_to_end.browser.tabs import PageContent
 from tests.support.node import PASSWORD
 
 EXEMPT = {
@@ -57,7 +57,7 @@ TYPED_URLS = [
 """Every page without parameters, and the URLs that no page links to. A role may be refused."""
 
 
-def form_values(site: RolesHub, role: str, submit: Submit, page: Shown) -> dict[str, str]:
+def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) -> dict[str, str]:
     """Return valid input for a form, by field name. Other fields keep their defaults."""
     user = "colleague" if role == "anonymous" else role
     account = {"username": f"new_{role}", "email": "newcomer@example.org"}

@@ -116,14 +116,16 @@ def test_a_user_suspended_on_one_node_is_rejected_by_all_nodes(three: Members, p
 def test_an_sso_user_authorizes_an_oauth_client(three: Members, page: Page) -> None:
     """The requests of `mix hex.user auth` and `gleam hex authenticate`."""
     first = three.nodes[0]
-    asked = _post(first, "device_authorization", client_id=MIX, scope="api:read repositories")
-    page.goto(asked["verification_uri_complete"])
+    authorization = _post(
+        first, "device_authorization", client_id=MIX, scope="api:read repositories"
+    )
+    page.goto(authorization["verification_uri_complete"])
     _sign_in_there(page, "olga")
     page.wait_for_url(lambda address: address.startswith(f"{first.url}/oauth/device"))
     page.click("main form button")
     page.click("button[value=approve]")
     expect(page.locator("h1")).to_have_text("Device authorized")
-    code = asked["device_code"]
+    code = authorization["device_code"]
     tokens = _post(first, "token", grant_type=DEVICE, device_code=code, client_id=MIX)
     me = first.request("GET", "/api/users/me", key=f"Bearer {tokens['access_token']}")
     assert me.json()["username"] == "olga"
@@ -132,7 +134,7 @@ def test_an_sso_user_authorizes_an_oauth_client(three: Members, page: Page) -> N
 def _post(node: RunningNode, path: str, **fields: str) -> dict[str, Any]:
     headers = {"content-type": "application/json", "accept": "application/json"}
     body = json.dumps(fields).encode()
-    answer = node.request("POST", f"/api/oauth/{path}", body=body, headers=headers)
-    assert answer.status == 200, answer.body
-    found: dict[str, Any] = answer.json()
+    response = node.request("POST", f"/api/oauth/{path}", body=body, headers=headers)
+    assert response.status == 200, response.body
+    found: dict[str, Any] = response.json()
     return found

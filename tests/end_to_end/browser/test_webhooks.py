@@ -25,13 +25,13 @@ def settings() -> dict[str, str]:
 
 
 @pytest.fixture(scope="module")
-def room() -> Iterator[tuple[str, list[Any]]]:
+def chat_room() -> Iterator[tuple[str, list[Any]]]:
     """The address of a chat room, and what was said there."""
-    said: list[Any] = []
+    records: list[Any] = []
 
     class Room(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            said.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            records.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
             self.send_response(200)
             self.send_header("Content-Length", "2")
             self.end_headers()
@@ -43,7 +43,7 @@ def room() -> Iterator[tuple[str, list[Any]]]:
     server = HTTPServer(("127.0.0.1", 0), Room)
     thread = threading.Thread(target=server.serve_forever)
     thread.start()
-    yield f"http://127.0.0.1:{server.server_port}/services/T0/B0/secretx7Qf", said
+    yield f"http://127.0.0.1:{server.server_port}/services/T0/B0/secretx7Qf", records
     server.shutdown()
     thread.join()
     server.server_close()
@@ -63,9 +63,9 @@ def page(node: RunningNode, chromium: Browser, mara: str) -> Iterator[Page]:
 
 
 def test_a_chat_webhook_is_created_from_the_page(
-    node: RunningNode, page: Page, mara: str, room: tuple[str, list[Any]]
+    node: RunningNode, page: Page, mara: str, chat_room: tuple[str, list[Any]]
 ) -> None:
-    address, said = room
+    address, output = chat_room
     page.goto("/orgs/acme")
     page.click("nav.tabs >> text=Webhooks")
     page.fill("input[name=url]", address)
@@ -74,14 +74,14 @@ def test_a_chat_webhook_is_created_from_the_page(
     page.click("a:text-is('Send a test event')")
     assert "secretx" not in page.content()
     page.click("button:text-is('Send test event')")
-    until(lambda: said, "the test in the room")
-    assert "sent a test" in said[0]["text"]
+    until(lambda: output, "the test in the room")
+    assert "sent a test" in output[0]["text"]
 
     node.must_publish(tarball("core", "2.1.0", {"src/core.erl": b"-module(core).\n"}), mara, "acme")
 
-    until(lambda: len(said) == 2, "the publish in the room")
-    assert said[1]["text"] == "mara published acme/core 2.1.0"
-    assert f"{node.url}/packages/acme/core/2.1.0" in json.dumps(said[1])
+    until(lambda: len(output) == 2, "the publish in the room")
+    assert output[1]["text"] == "mara published acme/core 2.1.0"
+    assert f"{node.url}/packages/acme/core/2.1.0" in json.dumps(output[1])
 
     def delivered() -> bool:
         page.reload()
@@ -91,9 +91,9 @@ def test_a_chat_webhook_is_created_from_the_page(
 
 
 def status(page: Page, address: str) -> int:
-    answer = page.goto(address)
-    assert answer is not None
-    return answer.status
+    response = page.goto(address)
+    assert response is not None
+    return response.status
 
 
 def test_a_readme_shows_the_badge_of_a_private_package(page: Page, chromium: Browser) -> None:

@@ -211,14 +211,14 @@ class AccessControl(RuleBasedStateMachine):
         secret = self.otp.get(credential.owner)
         headers = {"x-hex-otp": code(self.hub, secret)} if secret else {}
         client = hubs.Person(self.hub, None, credential.secret)
-        answer = self.wait(client.request(method, path, headers=headers, **body))
+        response = self.wait(client.request(method, path, headers=headers, **body))
         if method != "GET":
-            note(f"  {credential}: {method} {path} {body.get('json', '')}: {answer.status}")
-        assert answer.status < 500, self.hub.faults
-        if answer.status >= 400:
+            note(f"  {credential}: {method} {path} {body.get('json', '')}: {response.status}")
+        assert response.status < 500, self.hub.faults
+        if response.status >= 400:
             return None
         assert self.model.allows(credential, action, package), f"{credential} must not {action}"
-        return answer
+        return response
 
     def row(self, table, *key):
         with self.hub.hub.store.view() as view:
@@ -388,9 +388,11 @@ class AccessControl(RuleBasedStateMachine):
         users = [user for user in ROLES if self.model.is_active(user) and random.random() < 0.8]
         members = {user: random.choice(("write", "admin", "admin")) for user in users}
         file = json.dumps({"organizations": {ORG: {"members": members | {"root": "admin"}}}})
-        answer = self.wait(self.root.put("/api/admin/configuration?prune=true", data=file.encode()))
-        note(f"  apply {members}: {answer.status}")
-        assert answer.status == 200, answer.body
+        response = self.wait(
+            self.root.put("/api/admin/configuration?prune=true", data=file.encode())
+        )
+        note(f"  apply {members}: {response.status}")
+        assert response.status == 200, response.body
         for user in self.model.in_file - members.keys():
             self.model.remove_member(user)
         self.model.roles |= members
@@ -422,10 +424,10 @@ class AccessControl(RuleBasedStateMachine):
         return self._issue_password_link(random.choice(self.admin_keys))
 
     def _issue_password_link(self, key):
-        if answer := self.attempt(key, "admin", None, "/api/admin/users/root/password", json={}):
-            path = answer.value["link"].removeprefix(self.hub.hub.url)
+        if response := self.attempt(key, "admin", None, "/api/admin/users/root/password", json={}):
+            path = response.value["link"].removeprefix(self.hub.hub.url)
             self.model.password_links = [PasswordLink(key.owner, path)]
-        return answer
+        return response
 
     @operation
     def generate_scim_token(self, random):
@@ -459,18 +461,18 @@ class AccessControl(RuleBasedStateMachine):
         elif package:
             wanted = [{"domain": "package", "resource": str(package)}]
         body = {"name": f"key{next(self.serial)}", "permissions": PRESETS.get(preset, wanted)}
-        if answer := self.attempt(credential, action, None, path, json=body):
+        if response := self.attempt(credential, action, None, path, json=body):
             self.credentials.append(
                 Credential(
                     body["name"],
-                    answer.value["secret"],
+                    response.value["secret"],
                     credential.people,
                     owner,
                     package,
                     preset=preset,
                 )
             )
-        return answer
+        return response
 
     @operation
     def revoke_key(self, random):
@@ -489,11 +491,11 @@ class AccessControl(RuleBasedStateMachine):
 
     def _exchange_key(self, key, scope="api"):
         body = {"grant_type": "client_credentials", "client_id": HEX_CLIENT, "scope": scope}
-        answer = self.wait(
+        response = self.wait(
             self.hub.nobody.post("/api/oauth/token", body | {"client_secret": key.secret})
         )
-        if done := answer.status == 200:
-            secret = f"Bearer {answer.value['access_token']}"
+        if done := response.status == 200:
+            secret = f"Bearer {response.value['access_token']}"
             self.credentials.append(
                 Credential(f"token of {key}", secret, key.people, key.owner, source=key)
             )
@@ -530,14 +532,14 @@ class AccessControl(RuleBasedStateMachine):
     def _run_job(self, publisher):
         source, run = publisher.source, str(next(self.serial))
         workflow = f"{source}/.github/workflows/publish.yml@refs/tags/v1.0.0"
-        answer = self.wait(
+        response = self.wait(
             self.ci.exchange(repository=source, workflow_ref=workflow, jti=run, run_id=run)
         )
-        if done := answer.status == 200:
+        if done := response.status == 200:
             self.credentials.append(
                 Credential(
                     f"job of {source}",
-                    answer.value["token"],
+                    response.value["token"],
                     publisher.creators,
                     publisher=publisher,
                 )
@@ -605,11 +607,11 @@ class AccessControl(RuleBasedStateMachine):
         return self._approve(self.pick_credential(random, "manage", package), package, version)
 
     def _approve(self, credential, package, version):
-        if answer := self.attempt(
+        if response := self.attempt(
             credential, "manage", package, f"{api(package, version)}/approve", json={}
         ):
-            self.model.approve(credential.owner, package, version, published=answer.status == 200)
-        return answer
+            self.model.approve(credential.owner, package, version, published=response.status == 200)
+        return response
 
     @operation
     def revert(self, random):
@@ -693,8 +695,8 @@ class AccessControl(RuleBasedStateMachine):
                     (f"{base}/tarballs/{name}.tar", content and content.tarball),
                     (f"{base}/docs/{name}.tar.gz", content and content.docs),
                 ):
-                    answer = self.wait(self.root.get(path))
-                    assert (answer.body if answer.status == 200 else None) == expected, path
+                    response = self.wait(self.root.get(path))
+                    assert (response.body if response.status == 200 else None) == expected, path
 
     @invariant()
     def no_row_is_orphaned(self):

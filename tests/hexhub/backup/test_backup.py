@@ -39,7 +39,7 @@ async def backup(hub: TestHub, path: Path, **options: object) -> Path:
     return path
 
 
-async def bring_back(path: Path, folder: Path, *, root: bytes | None = None) -> bytes:
+async def restore_backup(path: Path, folder: Path, *, root: bytes | None = None) -> bytes:
     """Restore a backup into a folder's data directory; the root secret of the new hub."""
     header, wrapped = read.read_header(path)
     old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
@@ -74,7 +74,7 @@ async def test_a_restore_preserves_the_signing_key_users_and_packages(
     before = {path: (await filled.nobody.get(path)).body for path in paths}
     path = await backup(filled, tmp_path / "b.tar.gz")
     assert read.verify(path).objects == 2
-    root = await bring_back(path, tmp_path / "new", root=NEW_SECRET.encode())
+    root = await restore_backup(path, tmp_path / "new", root=NEW_SECRET.encode())
     async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
         assert hub.hub.keys.fingerprint == filled.hub.keys.fingerprint
         assert {path: (await hub.nobody.get(path)).body for path in paths} == before
@@ -98,7 +98,7 @@ async def test_a_concurrent_publish_leaves_the_backup_consistent(
             yield piece
 
     await write.to_file(tmp_path / "b", rest())
-    root = await bring_back(tmp_path / "b", tmp_path / "new")
+    root = await restore_backup(tmp_path / "b", tmp_path / "new")
     async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
         assert (await hub.nobody.get("/api/packages/later")).status == 404
         assert (await hub.nobody.get("/api/packages/decimal")).status == 200
@@ -113,10 +113,10 @@ async def test_a_tables_only_backup_contains_no_objects(filled: TestHub, tmp_pat
 async def test_a_backup_lists_a_missing_object_and_contains_the_others(
     filled: TestHub, tmp_path: Path
 ) -> None:
-    kept = sorted((filled.folder / "data/storage").glob("??/*"))
-    kept[0].unlink()
+    stored = sorted((filled.folder / "data/storage").glob("??/*"))
+    stored[0].unlink()
     checked = read.verify(await backup(filled, tmp_path / "b"))
-    assert checked.manifest.missing == (kept[0].name,)
+    assert checked.manifest.missing == (stored[0].name,)
     assert checked.objects == 1
 
 
@@ -154,16 +154,16 @@ async def test_a_mismatched_signing_key_fingerprint_is_rejected(
 
     path = await backup(filled, tmp_path / "b")
     header, _ = read.read_header(path)
-    wrong = msgspec.structs.replace(header, fingerprint="SHA256:other")
+    invalid = msgspec.structs.replace(header, fingerprint="SHA256:other")
     with pytest.raises(InvalidBackup, match="SHA256:other"):
-        read.verify_root_secret(wrong, filled.hub.keys.root)
+        read.verify_root_secret(invalid, filled.hub.keys.root)
 
 
 async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Path) -> None:
     path = await backup(filled, tmp_path / "b")
     before = sorted(str(each) for each in (filled.folder / "data").rglob("*"))
     with pytest.raises(InvalidBackup, match="already holds a hub"):
-        await bring_back(path, filled.folder)
+        await restore_backup(path, filled.folder)
     assert sorted(str(each) for each in (filled.folder / "data").rglob("*")) == before
 
 
@@ -205,7 +205,7 @@ async def test_an_interrupted_restore_prevents_startup_and_can_be_repeated(
 
 
 @pytest.fixture
-async def whole(filled: TestHub, tmp_path: Path) -> Path:
+async def intact_backup(filled: TestHub, tmp_path: Path) -> Path:
     return await backup(filled, tmp_path / "whole")
 
 
@@ -214,9 +214,9 @@ async def whole(filled: TestHub, tmp_path: Path) -> Path:
 )
 @given(cut=st.booleans(), millionths=st.integers(0, 999_999), bits=st.integers(1, 255))
 def test_a_truncated_or_corrupt_backup_fails_verification(
-    whole: Path, tmp_path: Path, cut: bool, millionths: int, bits: int
+    intact_backup: Path, tmp_path: Path, cut: bool, millionths: int, bits: int
 ) -> None:
-    body = bytearray(whole.read_bytes())
+    body = bytearray(intact_backup.read_bytes())
     place = len(body) * millionths // 1_000_000
     if cut:
         body = body[:place]
@@ -230,14 +230,14 @@ def test_a_truncated_or_corrupt_backup_fails_verification(
         checked = read.verify(path)
     except InvalidBackup:
         return
-    assert checked == read.verify(whole)  # only bytes that carry nothing were hit
+    assert checked == read.verify(intact_backup)  # only bytes that carry nothing were hit
 
 
 def archive(path: Path, *members: tuple[tarfile.TarInfo, bytes]) -> Path:
-    with tarfile.open(path, "w:gz") as made:
+    with tarfile.open(path, "w:gz") as created:
         for info, body in members:
             info.size = len(body)
-            made.addfile(info, io.BytesIO(body))
+            created.addfile(info, io.BytesIO(body))
     return path
 
 
@@ -294,14 +294,14 @@ async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retaine
             tables_only=False,
         )
 
-    made = []
+    created = []
     for _ in range(4):
         assert await schedule()._is_due(filled.hub.backup_source())
-        made.append(await schedule().create_backup(filled.hub.backup_source()))
+        created.append(await schedule().create_backup(filled.hub.backup_source()))
         assert not await schedule()._is_due(filled.hub.backup_source())
         filled.clock.ahead += timedelta(hours=6, seconds=1)
-    assert sorted((tmp_path / "kept").glob("hexhub-*")) == made[2:]
-    for path in made[2:]:
+    assert sorted((tmp_path / "kept").glob("hexhub-*")) == created[2:]
+    for path in created[2:]:
         read.verify(path)
     (tmp_path / "kept/notes.txt").write_text("not ours")
     await schedule().create_backup(filled.hub.backup_source())

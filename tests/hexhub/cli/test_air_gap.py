@@ -58,13 +58,13 @@ class World:
             node.hub.clock.ahead = self.upstream.clock.ahead
 
     async def publish(self, name, version="1.0.0", **requirements):
-        answer = await self.author.publish(package(name, version, requirements=requirements))
-        assert answer.status == 201, answer.body
+        response = await self.author.publish(package(name, version, requirements=requirements))
+        assert response.status == 201, response.body
 
     async def retire(self, name, version):
         body = {"reason": "security", "message": "do not use"}
-        answer = await self.author.post(f"/api/packages/{name}/releases/{version}/retire", body)
-        assert answer.status == 204
+        response = await self.author.post(f"/api/packages/{name}/releases/{version}/retire", body)
+        assert response.status == 204
 
     async def remove(self, name, version):
         hub = self.upstream.hub
@@ -83,7 +83,7 @@ async def world(tmp_path, upstream_keys):
         upstream = await stack.enter_async_context(
             hubs.running(tmp_path / "upstream", signing_key_file=str(upstream_keys[0]))
         )
-        between = await stack.enter_async_context(faults.between(upstream.url))
+        between = await stack.enter_async_context(faults.fault_proxy(upstream.url))
         settings = mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"}
         yield World(tmp_path, stack, upstream, await upstream.user("author"), between, settings)
 
@@ -100,17 +100,17 @@ def statuses(report):
 
 
 async def findings(node, name, version="1.0.0"):
-    answer = await node.hub.nobody.post("/api/check", data=mix_lock({name: version}))
-    kinds = [one["kind"] for each in answer.value["findings"] for one in each["reasons"]]
-    return kinds or answer.value["outcome"]
+    response = await node.hub.nobody.post("/api/check", data=mix_lock({name: version}))
+    kinds = [one["kind"] for each in response.value["findings"] for one in each["reasons"]]
+    return kinds or response.value["outcome"]
 
 
 async def signed(node, path):
-    answer = await node.hub.nobody.get(path)
-    if answer.status != 200:
+    response = await node.hub.nobody.get(path)
+    if response.status != 200:
         return None
     key = signing_key.load_public_key((await node.hub.nobody.get("/public_key")).body)
-    return wire.unseal(answer.body, key, size_max=1_000_000)
+    return wire.unseal(response.body, key, size_max=1_000_000)
 
 
 async def offered(node, name):

@@ -15,7 +15,7 @@ from hexhub.cli.mirroring import bundle
 
 
 @pytest.mark.parametrize(
-    ("number", "said"),
+    ("number", "message"),
     [
         (1, "not a mirror export: a manifest entry is incomplete"),
         (2, "not a mirror export: a manifest entry is incomplete"),
@@ -26,7 +26,7 @@ from hexhub.cli.mirroring import bundle
     ],
 )
 def test_exports_of_every_format_up_to_todays_are_read(
-    number: object, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    number: object, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The list names a file without a path, which is seen only where the format is known."""
     monkeypatch.setattr(bundle, "FORMAT", 2)
@@ -36,7 +36,7 @@ def test_exports_of_every_format_up_to_todays_are_read(
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert isinstance(refused, Failed)
     assert refused.exit_code == 2
-    assert said in str(refused)
+    assert message in str(refused)
 
 
 @pytest.mark.parametrize(("mode", "prefix"), [("w:gz", ""), ("w", "./")])

@@ -40,10 +40,12 @@ async def check(node: Node, folder: Path, lock: bytes, *options: str) -> Output:
 
 async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_path: Path) -> None:
     bad, good = mix_lock({"acorn": "1.0.0"}), mix_lock({"acorn": "1.2.0"})
-    told = await check(node, tmp_path, bad)
-    assert told.code == 0
-    assert told.out.startswith("1 of 1 releases in mix.lock have findings\n\nhigh: acorn 1.0.0\n")
-    assert "\\x1b]0;owned\\x07 leaks" in told.out
+    reported = await check(node, tmp_path, bad)
+    assert reported.code == 0
+    assert reported.out.startswith(
+        "1 of 1 releases in mix.lock have findings\n\nhigh: acorn 1.0.0\n"
+    )
+    assert "\\x1b]0;owned\\x07 leaks" in reported.out
     assert (await check(node, tmp_path, bad, "--fail", "high")).code == REFUSED
     assert (await check(node, tmp_path, bad, "--fail", "critical")).code == 0
     fine = await check(node, tmp_path, good, "--fail", "low")
@@ -56,9 +58,9 @@ async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_
 async def test_an_invalid_lock_file_or_unreachable_hub_is_an_error(
     node: Node, tmp_path: Path
 ) -> None:
-    wrong = await check(node, tmp_path, b"no lock file")
-    assert wrong.code == FAILED
-    assert "not a complete mix.lock, rebar.lock or manifest.toml" in wrong.err
+    rejected = await check(node, tmp_path, b"no lock file")
+    assert rejected.code == FAILED
+    assert "not a complete mix.lock, rebar.lock or manifest.toml" in rejected.err
     lock = str(tmp_path / "mix.lock")
     assert (await node("check", lock)).code == USAGE
     assert (await node("check", lock, "--hub", "http://127.0.0.1:1")).code == AWAY

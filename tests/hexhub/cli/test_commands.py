@@ -57,8 +57,8 @@ async def test_an_account_with_a_password_can_sign_in_and_is_verified(
     node: Node, name: str
 ) -> None:
     await _user(node, name)
-    answer = await node.hub.basic(name, PASSWORD).get("/api/users/me")
-    assert (answer.status, answer.value["email"]) == (200, f"{name}@example.org")
+    response = await node.hub.basic(name, PASSWORD).get("/api/users/me")
+    assert (response.status, response.value["email"]) == (200, f"{name}@example.org")
 
 
 @pytest.mark.parametrize("stdin", [PASSWORD, PASSWORD + "\n", PASSWORD + "\r\n"])
@@ -84,8 +84,8 @@ async def test_an_account_without_a_password_gets_a_link_that_works_once(
     form = f"key={key[1]}&password=a+new+password".encode()
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     for status in (200, 404):
-        answer = await node.hub.nobody.post("/password/new", data=form, headers=headers)
-        assert answer.status == status
+        response = await node.hub.nobody.post("/password/new", data=form, headers=headers)
+        assert response.status == status
     assert (await node.hub.basic(name, "a new password").get("/api/users/me")).status == 200
     assert (await node.hub.nobody.get(path)).status == 404
 
@@ -174,7 +174,7 @@ async def test_the_last_administrator_cannot_be_demoted_disabled_or_suspended(
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (("user", "create", "ab", "--email", "a@example.org"), "username"),
         (("user", "create", "good_name", "--email", "nowhere"), "email: has invalid format"),
@@ -194,12 +194,12 @@ async def test_the_last_administrator_cannot_be_demoted_disabled_or_suspended(
     ],
 )
 async def test_invalid_input_is_explained_and_exits_with_5(
-    node: Node, name: str, arguments: tuple[str, ...], said: str
+    node: Node, name: str, arguments: tuple[str, ...], message: str
 ) -> None:
     await _user(node, name)
     refused = await node(*(word.format(user=name) for word in arguments))
     assert refused.code == RULE
-    assert said in refused.err
+    assert message in refused.err
     assert refused.out == ""
 
 
@@ -243,21 +243,21 @@ async def test_a_missing_resource_exits_with_3(node: Node, arguments: tuple[str,
     ],
 )
 async def test_wrong_usage_exits_with_2(node: Node, arguments: tuple[str, ...]) -> None:
-    wrong = await node(*arguments)
-    assert wrong.code == USAGE
-    assert "Usage" in wrong.err
+    rejected = await node(*arguments)
+    assert rejected.code == USAGE
+    assert "Usage" in rejected.err
 
 
 async def test_a_key_is_created_listed_and_revoked(node: Node, name: str) -> None:
     await _user(node, name)
-    made = await node("key", "create", "laptop", "--user", name)
-    assert re.fullmatch(r"[0-9a-f]{32}\n", made.out)
-    assert made.err == ""
-    key = Person(node.hub, None, made.out.strip())
+    created = await node("key", "create", "laptop", "--user", name)
+    assert re.fullmatch(r"[0-9a-f]{32}\n", created.out)
+    assert created.err == ""
+    key = Person(node.hub, None, created.out.strip())
     assert (await key.get("/api/users/me")).value["username"] == name
     listed = json.loads((await node("key", "list", "--user", name, "--json")).out)
     assert [(entry["name"], entry["permissions"]) for entry in listed] == [("laptop", ["api"])]
-    assert made.out.strip() not in json.dumps(listed)
+    assert created.out.strip() not in json.dumps(listed)
     assert "laptop" in (await node("key", "list", "--user", name)).out
     assert (await node("key", "revoke", "laptop", "--user", name)).code == DONE
     assert (await key.get("/api/users/me")).status == 401
@@ -273,12 +273,14 @@ async def test_a_key_has_the_requested_permissions_and_expiry(node: Node, name: 
     await publisher.publish(package(f"pkg_{name}"))
     wanted = ["api:read", "repositories", f"repository:org_{name}", f"package:pkg_{name}"]
     options = [word for each in wanted for word in ("--permission", each)]
-    made = await node("key", "create", "ci", "--user", name, *options, "--expires", "90d", "--json")
-    key = json.loads(made.out)["key"]
+    created = await node(
+        "key", "create", "ci", "--user", name, *options, "--expires", "90d", "--json"
+    )
+    key = json.loads(created.out)["key"]
     wanted[-1] = f"package:hexpm/pkg_{name}"
     assert key["permissions"] == wanted
     assert key["revoke_at"] > key["created_at"]
-    caller = Person(node.hub, None, json.loads(made.out)["secret"])
+    caller = Person(node.hub, None, json.loads(created.out)["secret"])
     node.hub.clock.ahead += node.hub.minute * 60 * 24 * 89
     assert (await caller.get("/api/users/me")).status == 200
     node.hub.clock.ahead += node.hub.minute * 60 * 24 * 2
@@ -340,9 +342,9 @@ async def test_version_prints_text_and_json(node: Node) -> None:
 
 @pytest.mark.socket_only("tests the local settings")
 async def test_a_wrong_setting_is_an_error_that_names_it(node: Node) -> None:
-    wrong = await node("user", "list", PORT="many")
-    assert wrong.code == FAILED
-    assert "PORT" in wrong.err
+    rejected = await node("user", "list", PORT="many")
+    assert rejected.code == FAILED
+    assert "PORT" in rejected.err
 
 
 async def test_commands_report_an_unreachable_node(tmp_path: Path) -> None:

@@ -22,8 +22,10 @@ def test_every_declared_command_is_registered() -> None:
 
 def test_a_client_command_does_not_import_the_server() -> None:
     seen = "import sys; print('aiohttp' in sys.modules, 'hexhub.cli.security.rules' in sys.modules)"
-    asked = "from hexhub.cli import hexhub; hexhub.commands['rules']; " + seen
-    done = subprocess.run([sys.executable, "-c", asked], capture_output=True, text=True, check=True)
+    requested = "from hexhub.cli import hexhub; hexhub.commands['rules']; " + seen
+    done = subprocess.run(
+        [sys.executable, "-c", requested], capture_output=True, text=True, check=True
+    )
     assert done.stdout.split() == ["False", "True"]
 
 

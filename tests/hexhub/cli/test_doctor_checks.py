@@ -28,7 +28,7 @@ from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.mail.servers import mail_server
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 from tests.ports import free_ports
 
 FINGERPRINT = signing_key.fingerprint(signing_key.load_private_key(SIGNING_KEY.read_bytes()))
@@ -38,13 +38,13 @@ def settings(folder: Path, **environ: str) -> Config:
     return load({"UPSTREAM_ENABLED": "false"} | environ, checkout=folder)
 
 
-class Told(Options):
+class StubOptions(Options):
     """A node that says what the test wants."""
 
-    def __init__(self, config: Config, said: dict[str, Any]) -> None:
+    def __init__(self, config: Config, message: dict[str, Any]) -> None:
         super().__init__(None, None)
         self.__dict__["config"] = config
-        self.transport = StubTransport(said)
+        self.transport = StubTransport(message)
 
 
 def only(found: Iterator[Finding], about: str) -> Finding:
@@ -112,14 +112,14 @@ async def test_clock_offsets_between_members_are_measured(tmp_path: Path) -> Non
     def clock(ahead_s: float) -> Any:
         return lambda: datetime.now(UTC) + timedelta(seconds=ahead_s)  # noqa: TID251
 
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         asking, *_ = [
             ClockSkew(node.streams, node.name, node.members, clock(ahead))
             for node, ahead in zip(nodes, (0, 60, -90), strict=True)
         ]
         seen = await asking.measure_offsets()
         assert {name: round(ahead or 0) for name, ahead in seen.items()} == {"n2": 60, "n3": -90}
-        nodes[2].stop_answering()
+        nodes[2].stop_responding()
         assert (await asking.measure_offsets())["n3"] is None
 
 
@@ -136,7 +136,7 @@ def test_doctor_reports_the_lag_clock_and_reachability_of_each_member(tmp_path: 
             "version": "0.1.0",
         }
 
-    said = {
+    fields = {
         "/cluster": {
             "node": "hub1",
             "members": [
@@ -147,7 +147,7 @@ def test_doctor_reports_the_lag_clock_and_reachability_of_each_member(tmp_path: 
         },
         "/cluster/clocks": {"hub2": -45.0, "hub3": None},
     }
-    found = list(checks_network.check_members(Told(settings(tmp_path), said)))
+    found = list(checks_network.check_members(StubOptions(settings(tmp_path), fields)))
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
     assert found[0].message == "follower, 3 entries behind, version 0.1.0"
     assert (found[1].level, found[1].message) == (
@@ -169,9 +169,9 @@ def test_doctor_reports_a_world_readable_or_mismatched_signing_key(tmp_path: Pat
         only(checks_local.check_key_files(config), "keys").message
         == f"SIGNING_KEY_FILE is {FINGERPRINT}"
     )
-    same = Told(config, {"/public-key": {"fingerprint": FINGERPRINT}})
+    same = StubOptions(config, {"/public-key": {"fingerprint": FINGERPRINT}})
     assert [each.level for each in checks_network.check_signing_key(same)] == ["ok"]
-    other = Told(config, {"/public-key": {"fingerprint": "SHA256:other"}})
+    other = StubOptions(config, {"/public-key": {"fingerprint": "SHA256:other"}})
     assert [each.level for each in checks_network.check_signing_key(other)] == ["ok", "bad"]
     file.write_text("no key")
     assert only(checks_local.check_key_files(config), "keys").level == "bad"
@@ -184,8 +184,8 @@ def test_doctor_reports_a_certificate_for_another_host(tmp_path: Path) -> None:
     assert [each.level for each in checks_local.check_certificate(right)] == [
         "note"
     ]  # good for a day
-    wrong = settings(tmp_path, HEXHUB_URL="https://other.example.com", **environ)
-    _, about_name = checks_local.check_certificate(wrong)
+    invalid = settings(tmp_path, HEXHUB_URL="https://other.example.com", **environ)
+    _, about_name = checks_local.check_certificate(invalid)
     assert about_name.level == "bad"
     assert (
         about_name.message == "is for hub.example.com, but the HEXHUB_URL host is other.example.com"

@@ -57,9 +57,9 @@ async def test_a_new_hub_has_no_action_and_no_pending_migration(node):
     value = await report(node)
     assert value["upgrade_actions"] == []
     assert finding(value, "upgrade")["level"] == finding(value, "schema")["level"] == "ok"
-    said = finding(value, "schema")["message"]
-    assert f"schema {schema.number}, and no migration is pending" in said
-    assert f"\n{said}\n" in (await node("cluster", "status")).out
+    message = finding(value, "schema")["message"]
+    assert f"schema {schema.number}, and no migration is pending" in message
+    assert f"\n{message}\n" in (await node("cluster", "status")).out
     status = json.loads((await node("cluster", "status", "--json")).out)
     assert (status["first_release"], status["migration"]["pending"]) == (__version__, False)
 

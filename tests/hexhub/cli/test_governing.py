@@ -110,8 +110,8 @@ async def test_a_policy_is_loaded_from_a_file(node: Node, mara: Person, tmp_path
     assert "strict" in (await node("policy", "list", "forest")).out
     assert (await mara.get("/repos/forest/policies/strict")).status == 200
     file.write_text('{"visibility": "loud"}')
-    wrong = await node("policy", "put", "forest", "strict", str(file))
-    assert (wrong.code, wrong.err) == (
+    rejected = await node("policy", "put", "forest", "strict", str(file))
+    assert (rejected.code, rejected.err) == (
         RULE,
         "hexhub: visibility: must be one of private, public\n",
     )
@@ -182,8 +182,8 @@ async def test_network_rules_are_added_listed_and_removed(node: Node) -> None:
 async def test_a_notice_is_set_shown_and_cleared(node: Node) -> None:
     assert (await node("notice", "show")).out == "no notice is set\n"
     assert (await node("notice", "set", "down at 18:00")).out == "Notice set: down at 18:00\n"
-    answer = await node.hub.nobody.get("/api")
-    assert answer.headers["X-Hex-Message"] == '"down at 18:00";level=warn'
+    response = await node.hub.nobody.get("/api")
+    assert response.headers["X-Hex-Message"] == '"down at 18:00";level=warn'
     assert (await node("notice", "set", 'say "x"')).code == RULE
     assert (await node("notice", "show")).out == "down at 18:00\n"
     await node("notice", "clear")

@@ -40,9 +40,9 @@ async def test_the_version_option_and_help_command_follow_cli_conventions() -> N
     assert run("--version", environ={}).out == f"hexhub {__version__}\n"
     assert run("help", environ={}).out == run("--help", environ={}).out
     assert "hexhub user create [OPTIONS] NAME" in run("help", "user", "create", environ={}).out
-    wrong = run("help", "user", "creat", environ={})
-    assert wrong.code == 2
-    assert "There is no command 'user creat'" in wrong.err
+    rejected = run("help", "user", "creat", environ={})
+    assert rejected.code == 2
+    assert "There is no command 'user creat'" in rejected.err
 
 
 async def test_packages_are_listed_with_versions_owners_and_downloads(node: Node) -> None:
@@ -146,10 +146,10 @@ async def test_the_route_list_is_cached_until_the_source_changes(tmp_path: Path)
     environ = {"XDG_CACHE_HOME": str(tmp_path)}
     first = run("routes", environ=environ).out
     assert "/repos/{repository}/packages/{name}" in first
-    kept = tmp_path / "hexhub" / "routes.json"
-    kept.write_text(kept.read_text().replace('"GET"', '"FROM_THE_FILE"'))
+    cached = tmp_path / "hexhub" / "routes.json"
+    cached.write_text(cached.read_text().replace('"GET"', '"FROM_THE_FILE"'))
     assert "FROM_THE_FILE" in run("routes", environ=environ).out
-    kept.write_text(kept.read_text().replace('"source": "', '"source": "of another version'))
+    cached.write_text(cached.read_text().replace('"source": "', '"source": "of another version'))
     assert run("routes", environ=environ).out == first
 
 

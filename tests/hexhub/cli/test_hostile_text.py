@@ -46,10 +46,10 @@ async def test_control_characters_in_user_text_are_escaped(node: Node) -> None:
 async def test_a_policy_is_listed_in_one_line(node: Node) -> None:
     mara = await node.hub.key("mara", "api")
     await node.hub.organization("forest", mara)
-    answer = await mara.put(
+    response = await mara.put(
         "/api/orgs/forest/policies/strict", {"visibility": "private", "description": HOSTILE}
     )
-    assert answer.status in (200, 201), answer.body
+    assert response.status in (200, 201), response.body
     listed = await node("policy", "list", "forest")
     assert SEEN in listed.out
     assert len(listed.out.splitlines()) == 2

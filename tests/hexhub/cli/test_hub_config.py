@@ -106,7 +106,7 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
         yield opened
 
 
-def kept(folder: Path, text: str, name: str = "hub.yaml") -> str:
+def write_config(folder: Path, text: str, name: str = "hub.yaml") -> str:
     path = folder / name
     path.parent.mkdir(exist_ok=True)
     path.write_bytes(text.encode())
@@ -121,7 +121,7 @@ async def exported(node: Node) -> str:
 
 async def test_an_applied_file_equals_its_export(node: Node, tmp_path: Path) -> None:
     assert await exported(node) == "{}\n"
-    file = kept(tmp_path, WHOLE)
+    file = write_config(tmp_path, WHOLE)
     planned = await node("apply", "-f", file, "--dry-run", "--exit-code", CHAT_HOOK=CHAT)
     assert (planned.code, await exported(node)) == (11, "{}\n"), planned.err
     applied = await node("apply", "-f", file, CHAT_HOOK=CHAT)
@@ -136,7 +136,7 @@ async def test_an_applied_file_equals_its_export(node: Node, tmp_path: Path) -> 
 async def test_apply_accepts_human_readable_sizes_and_ambiguous_yaml_names(
     node: Node, tmp_path: Path
 ) -> None:
-    assert (await node("apply", "-f", kept(tmp_path, TYPED))).code == 0
+    assert (await node("apply", "-f", write_config(tmp_path, TYPED))).code == 0
     found = json.loads((await node("export", "--json")).out)
     assert found["organizations"]["acme"]["members"] == {"mara": "admin", "yes": "write"}
     assert found["organizations"]["acme"]["quota"] == {"bytes": 10 << 30}
@@ -144,7 +144,7 @@ async def test_apply_accepts_human_readable_sizes_and_ambiguous_yaml_names(
 
 
 @pytest.mark.parametrize(
-    ("text", "code", "said"),
+    ("text", "code", "message"),
     [
         ("organizations:\n  acme:\n    memebers: {}\n", 2, "line 3: unknown key memebers (did"),
         ("rules: [\n", 2, "line 2"),
@@ -161,11 +161,11 @@ async def test_apply_accepts_human_readable_sizes_and_ambiguous_yaml_names(
     ],
 )
 async def test_an_invalid_file_is_reported_and_changes_nothing(
-    node: Node, tmp_path: Path, text: str, code: int, said: str
+    node: Node, tmp_path: Path, text: str, code: int, message: str
 ) -> None:
-    refused = await node("apply", "-f", kept(tmp_path, text))
+    refused = await node("apply", "-f", write_config(tmp_path, text))
     assert refused.code == code
-    assert said in refused.err
+    assert message in refused.err
     assert await exported(node) == "{}\n"
 
 
@@ -173,11 +173,13 @@ async def test_prune_removes_only_managed_items(node: Node, tmp_path: Path) -> N
     await node("org", "create", "acme", "--admin", "mara")
     await node("rules", "deny", "by_hand")
     members = "organizations: {acme: {members: {mara: admin, tomas: read}}}\n"
-    await node("apply", "-f", kept(tmp_path, members + "rules: [deny by_file]\n"))
-    await node("apply", "-f", kept(tmp_path, "reserved_names: [acme_*]\n"))
+    await node("apply", "-f", write_config(tmp_path, members + "rules: [deny by_file]\n"))
+    await node("apply", "-f", write_config(tmp_path, "reserved_names: [acme_*]\n"))
     before = await exported(node)
     assert "by_file" in before
-    pruned = await node("apply", "--prune", "-f", kept(tmp_path, "reserved_names: [acme_*]\n"))
+    pruned = await node(
+        "apply", "--prune", "-f", write_config(tmp_path, "reserved_names: [acme_*]\n")
+    )
     assert set(pruned.out.splitlines()) == {
         "- member acme tomas",
         "~ member acme mara: admin -> admin (kept as the last administrator, and no longer managed)",
@@ -192,7 +194,7 @@ HOOKS = "organizations: {acme: {members: {mara: admin}, hooks: {chat: {%s}}}}"
 async def test_apply_requires_a_secret_only_when_its_reference_changes(
     node: Node, tmp_path: Path
 ) -> None:
-    file = kept(tmp_path, HOOKS % "url: {env: CHAT_HOOK}, secret: {file: ci.secret}")
+    file = write_config(tmp_path, HOOKS % "url: {env: CHAT_HOOK}, secret: {file: ci.secret}")
     assert (await node("apply", "-f", file, CHAT_HOOK=CHAT)).code == 0
     assert CHAT not in await exported(node) + (await node("audit", "export")).out
 
@@ -201,7 +203,7 @@ async def test_apply_requires_a_secret_only_when_its_reference_changes(
     assert ("~ hook acme chat" in changed.out, CHAT in changed.out) == (True, False)
     (tmp_path / "ci.secret").unlink()
     assert (await node("apply", "-f", file)).out == "nothing to change\n"
-    elsewhere = kept(tmp_path, HOOKS % "url: {env: OTHER}")
+    elsewhere = write_config(tmp_path, HOOKS % "url: {env: OTHER}")
     refused = await node("apply", "-f", elsewhere)
     assert (refused.code, "the variable OTHER is not set" in refused.err) == (5, True)
 
@@ -211,23 +213,23 @@ async def test_a_manually_created_webhook_is_exported(node: Node, tmp_path: Path
     await node("hook", "add", CHAT, "--org", "acme")
     text = await exported(node)
     assert "env: HOOK_ACME_2" in text
-    assert (await node("apply", "-f", kept(tmp_path, text))).out == "nothing to change\n"
+    assert (await node("apply", "-f", write_config(tmp_path, text))).out == "nothing to change\n"
 
 
 async def test_apply_merges_the_files_of_a_directory_and_rejects_duplicates(
     node: Node, tmp_path: Path
 ) -> None:
-    kept(tmp_path / "hub", "organizations: {acme: {members: {mara: admin}}}\n", "acme.yaml")
-    kept(tmp_path / "hub", '{"organizations": {"acme": {"seats": 5}}}', "seats.json")
+    write_config(tmp_path / "hub", "organizations: {acme: {members: {mara: admin}}}\n", "acme.yaml")
+    write_config(tmp_path / "hub", '{"organizations": {"acme": {"seats": 5}}}', "seats.json")
     assert (await node("apply", "-f", str(tmp_path / "hub"))).code == 0
     assert "seats: 5" in await exported(node)
-    kept(tmp_path / "hub", "organizations: {acme: {seats: 6}}\n", "other.yaml")
+    write_config(tmp_path / "hub", "organizations: {acme: {seats: 6}}\n", "other.yaml")
     refused = await node("apply", "-f", str(tmp_path / "hub"))
     assert (refused.code, "seats acme: is in two files" in refused.err) == (5, True)
 
 
 async def test_a_plan_prints_license_and_its_json_has_the_stored_id(node, tmp_path):
-    kept(tmp_path, "rules: [license deny AGPL-*]\n", "rules.yaml")
+    write_config(tmp_path, "rules: [license deny AGPL-*]\n", "rules.yaml")
     plan = "apply", "-f", str(tmp_path / "rules.yaml"), "--plan"
     assert (await node(*plan)).out == "+ rule hexpm license deny AGPL-*: license deny AGPL-*\n"
     [change] = json.loads((await node(*plan, "--json")).out)
@@ -265,7 +267,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
     """Also a new one, where nobody has an account and no package is there."""
     mara = await node.hub.key("mara", "api")
     assert (await mara.publish(package("acorn"))).status == 201
-    policy = kept(tmp_path, '{"visibility": "public"}', "policy.json")
+    policy = write_config(tmp_path, '{"visibility": "public"}', "policy.json")
     for line in BY_HAND:
         done = await node(*line.replace("POLICY", policy).split())
         assert done.code == 0, (line, done.err)
@@ -279,7 +281,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
     variable = re.search(r"HOOK_ACME_\d+", text)
     assert variable is not None
     async with operated(tmp_path / "new") as new:
-        applied = await new("apply", "-f", kept(tmp_path, text), **{variable[0]: CHAT})
+        applied = await new("apply", "-f", write_config(tmp_path, text), **{variable[0]: CHAT})
         assert applied.code == 0, applied.err
         assert await exported(new) == text
         await (await new.hub.user("otto")).publish(package("acorn"))
@@ -288,7 +290,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
 
 async def test_the_trusted_only_event_names_the_repository(node: Node, tmp_path: Path) -> None:
     text = "organizations: {acme: {members: {mara: admin}, packages: {core: {trusted_only: true}}}}"
-    applied = await node("apply", "-f", kept(tmp_path, text))
+    applied = await node("apply", "-f", write_config(tmp_path, text))
     assert applied.code == 0, applied.err
     records = await node.hub.hub.store.transact(lambda tx: list(tx.scan(AuditRecord)))
     (record,) = (row for row in records if row.action == "publisher.only")

@@ -19,7 +19,7 @@ from hexhub.domain.trusted_publishing import issuers
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.storage import ledger
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.test_hub_config import CHAT, KEY, kept
+from tests.hexhub.cli.test_hub_config import CHAT, KEY, write_config
 from tests.hexhub.packages import package
 from tests.support.source_registry import PEM
 
@@ -98,7 +98,7 @@ async def run(node, *lines, **environ):
 async def copy(old, new, folder, **environ):
     text = (await run(old, "export")).out
     chat_hooks = dict.fromkeys(re.findall(r"HOOK_\w+", text), CHAT)
-    await run(new, f"apply -f {kept(folder, text)}", **chat_hooks, **environ)
+    await run(new, f"apply -f {write_config(folder, text)}", **chat_hooks, **environ)
 
 
 def exported_rows(node):
@@ -165,7 +165,7 @@ async def test_a_round_trip_preserves_every_exported_field(hubs, tmp_path):
         assert (await (await node.hub.key("mara", "api")).publish(package("acorn"))).status == 201
     files = {"policy.json": json.dumps(POLICY), "key.pem": PEM.decode(), "license": "paid"}
     for name, text in (files | {"more.yaml": ONLY_IN_FILES}).items():
-        kept(tmp_path, text, name)
+        write_config(tmp_path, text, name)
     expires = f"{old.hub.hub.now().year + 1}-01-01"
     lines = COMMANDS.replace("FOLDER", str(tmp_path)).replace("EXPIRES", expires)
     await run(old, *lines.strip().splitlines(), CI_SECRET=KEY)
@@ -209,8 +209,8 @@ async def test_pruning_with_an_export_retains_the_default_issuer(hubs, tmp_path)
     await run(node, "issuer remove github")
     await run(node, f"issuer add github {issuers.GITHUB.url} --kind github")
     assert "issuers" not in (await run(node, "export")).out
-    await run(node, f"apply -f {kept(tmp_path, DEFAULT_ISSUER)}")
-    await run(node, f"apply --prune -f {kept(tmp_path, (await run(node, 'export')).out)}")
+    await run(node, f"apply -f {write_config(tmp_path, DEFAULT_ISSUER)}")
+    await run(node, f"apply --prune -f {write_config(tmp_path, (await run(node, 'export')).out)}")
     assert "github" in trusted(node)
 
 
@@ -218,12 +218,12 @@ async def test_a_file_without_the_new_keys_prunes_only_managed_exceptions(hubs, 
     node, _ = hubs
     await run(node, "package allow acme/jason --wins own")
     text = "removed_issuers: [github]\nallowed_names: {plug: own}"
-    await run(node, f"apply -f {kept(tmp_path, text)}")
-    pruned = await run(node, f"apply --prune -f {kept(tmp_path, 'rules: [retired]')}")
+    await run(node, f"apply -f {write_config(tmp_path, text)}")
+    pruned = await run(node, f"apply --prune -f {write_config(tmp_path, 'rules: [retired]')}")
     assert pruned.out == "+ rule hexpm retired *: retired\n- allowed name hexpm plug\n"
     assert [row["name"] for row in exported_rows(node)[s.AllowedName]] == ["jason"]
     assert trusted(node) == {}
-    await run(node, f"apply -f {kept(tmp_path, DEFAULT_ISSUER)}")
+    await run(node, f"apply -f {write_config(tmp_path, DEFAULT_ISSUER)}")
     assert "github" in trusted(node)
 
 
@@ -242,7 +242,7 @@ async def test_an_invalid_item_is_refused(hubs, tmp_path, text, message):
     node, _ = hubs
     await run(node, "publisher add acme/core --claim repository=acme/core")
     before = exported_rows(node)
-    refused = await node("apply", "-f", kept(tmp_path, text))
+    refused = await node("apply", "-f", write_config(tmp_path, text))
     assert (refused.code, message in refused.err) == (5, True), refused.err
     assert exported_rows(node) == before
 
@@ -279,7 +279,7 @@ async def test_a_preview_prints_only_the_changed_fields(hubs, tmp_path, upstream
     upstream = {"url": "https://a.example", "org": "acme", "public_key": PEM.decode()}
 
     def file(**changes):
-        return kept(tmp_path, json.dumps({"upstreams": {"oban": upstream | changes}}))
+        return write_config(tmp_path, json.dumps({"upstreams": {"oban": upstream | changes}}))
 
     await run(node, f"apply -f {file(key={'env': 'LICENSE'})}", LICENSE="paid")
     moved = await run(node, f"apply --plan -f {file(url='https://b.example')}")

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 @dataclass
-class Two:
+class ImportHubs:
     """A hub to import from, one to import into."""
 
     source: TestHub
@@ -52,7 +52,9 @@ class Two:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def two(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Two]:
+async def two(
+    tmp_path_factory: pytest.TempPathFactory, transport: str
+) -> AsyncIterator[ImportHubs]:
     tmp_path = tmp_path_factory.mktemp("two")
     async with AsyncExitStack() as stack:
         source = await stack.enter_async_context(hubs.running(tmp_path / "source"))
@@ -60,7 +62,7 @@ async def two(tmp_path_factory: pytest.TempPathFactory, transport: str) -> Async
         mara = await source.user("mara")
         for name in ("zoe", "mara", "olga"):
             await node.hub.user(name)
-        yield Two(source, node, mara, tmp_path)
+        yield ImportHubs(source, node, mara, tmp_path)
 
 
 def _age(tx: Transaction, package: str, version: str, moment: datetime) -> None:
@@ -69,7 +71,7 @@ def _age(tx: Transaction, package: str, version: str, moment: datetime) -> None:
     tx.put(msgspec.structs.replace(release, created_at=moment))
 
 
-async def test_import_copies_releases_owners_retirements_and_docs(two: Two) -> None:
+async def test_import_copies_releases_owners_retirements_and_docs(two: ImportHubs) -> None:
     bodies = {version: package("decimal", version) for version in ("1.0.0", "1.10.0", "1.9.0-rc.1")}
     for body in (*bodies.values(), package("ecto")):
         assert (await two.mara.publish(body)).status == 201
@@ -130,7 +132,7 @@ async def test_import_copies_releases_owners_retirements_and_docs(two: Two) -> N
     assert "docs imported" not in report["counts"]
 
 
-async def test_importing_a_private_organization_requires_a_key(two: Two) -> None:
+async def test_importing_a_private_organization_requires_a_key(two: ImportHubs) -> None:
     await two.source.organization("acme", two.mara)
     await two.node.hub.organization("ours", Person(two.node.hub, "zoe", None))
     body = package("secret_sauce")
@@ -150,7 +152,7 @@ async def test_importing_a_private_organization_requires_a_key(two: Two) -> None
     assert (await two.node.hub.nobody.get("/tarballs/secret_sauce-1.0.0.tar")).status == 404
 
 
-async def test_a_registry_signed_with_another_key_is_not_imported(two: Two) -> None:
+async def test_a_registry_signed_with_another_key_is_not_imported(two: ImportHubs) -> None:
     await two.mara.publish(package("signed"))
     done = await two.node(
         "import", "hub", two.source.url, "--fingerprint", "SHA256:other", "--user", "zoe"
@@ -167,7 +169,7 @@ async def test_a_registry_signed_with_another_key_is_not_imported(two: Two) -> N
 
 
 async def test_a_tarball_with_a_wrong_checksum_is_skipped_and_reported(
-    two: Two, monkeypatch: pytest.MonkeyPatch
+    two: ImportHubs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for body in (package("changed"), package("same")):
         await two.mara.publish(body)
@@ -186,15 +188,17 @@ async def test_a_tarball_with_a_wrong_checksum_is_skipped_and_reported(
     assert report["counts"]["release imported"] == 1
 
 
-async def test_an_interrupted_import_resumes(two: Two, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_interrupted_import_resumes(
+    two: ImportHubs, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for number in range(5):
         await two.mara.publish(package("longer", f"1.{number}.0"))
-    real, asked = source_client.SourceClient.tarball, 0
+    real, requested = source_client.SourceClient.tarball, 0
 
     async def failing(self: source_client.SourceClient, name: str, version: str) -> bytes | None:
-        nonlocal asked
-        asked += 1
-        if asked == 3:
+        nonlocal requested
+        requested += 1
+        if requested == 3:
             raise source_client.SourceUnavailable("the cable is out")
         return await real(self, name, version)
 
@@ -211,12 +215,12 @@ async def test_an_interrupted_import_resumes(two: Two, monkeypatch: pytest.Monke
 
 @pytest.mark.parametrize("fault", ["503", "reset", "truncate"])
 async def test_a_transient_source_failure_is_retried(
-    two: Two, monkeypatch: pytest.MonkeyPatch, fault: str
+    two: ImportHubs, monkeypatch: pytest.MonkeyPatch, fault: str
 ) -> None:
     monkeypatch.setattr(source_client, "WAIT_S", 0.01)
     name = f"shaky_{fault}"
     await two.mara.publish(package(name))
-    async with faults.between(two.source.url) as between:
+    async with faults.fault_proxy(two.source.url) as between:
         between.fault, between.times, between.only = fault, 2, "/tarballs/"
         done = await two.node(
             "import",
@@ -236,7 +240,7 @@ async def test_a_transient_source_failure_is_retried(
 
 
 async def test_import_from_a_merged_repository_copies_only_hosted_packages(
-    two: Two, tmp_path: Path, upstream_keys: tuple[Path, Path]
+    two: ImportHubs, tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys) as pair:
         await pair.publish("moss", "1.0.0")
@@ -258,7 +262,7 @@ async def test_import_from_a_merged_repository_copies_only_hosted_packages(
     assert (await two.node.hub.nobody.get("/api/packages/moss")).status == 404
 
 
-async def test_an_api_key_is_never_sent_over_plain_http(two: Two) -> None:
+async def test_an_api_key_is_never_sent_over_plain_http(two: ImportHubs) -> None:
     done = await two.node(
         "import",
         "hub",
@@ -273,13 +277,15 @@ async def test_an_api_key_is_never_sent_over_plain_http(two: Two) -> None:
     assert "unencrypted" in done.err
 
 
-async def test_import_requires_a_fingerprint_or_public_key(two: Two) -> None:
+async def test_import_requires_a_fingerprint_or_public_key(two: ImportHubs) -> None:
     done = await two.node("import", "hub", two.source.url, "--user", "zoe")
     assert done.code == 2
     assert "--fingerprint" in done.err
 
 
-async def test_an_unqualified_dependency_stays_private_before_it_is_imported(two: Two) -> None:
+async def test_an_unqualified_dependency_stays_private_before_it_is_imported(
+    two: ImportHubs,
+) -> None:
     await two.source.organization("beam", two.mara)
     await two.node.hub.organization("moved", Person(two.node.hub, "zoe", None))
     for body in (package("inner"), package("outer", requirements={"inner": Requirement("1.0.0")})):
@@ -291,7 +297,7 @@ async def test_an_unqualified_dependency_stays_private_before_it_is_imported(two
 
 
 async def test_releases_that_a_rule_of_the_source_hides_are_listed(
-    two: Two, tmp_path: Path
+    two: ImportHubs, tmp_path: Path
 ) -> None:
     await two.node.hub.organization("cooled", Person(two.node.hub, "zoe", None))
     async with operated(tmp_path) as source:
@@ -301,13 +307,15 @@ async def test_releases_that_a_rule_of_the_source_hides_are_listed(
             assert (await mara.publish(body, repository="acme")).status == 201
         for rule in (("oak", "--version", "2.0.0"), ("pine",)):
             assert (await source("rules", "deny", *rule, "--repository", "acme")).code == 0
-        other = Two(source.hub, two.node, mara, tmp_path)
+        other = ImportHubs(source.hub, two.node, mara, tmp_path)
         where = ("--organization", "acme", "--repository", "cooled", "--no-owners")
         done, report = await other(*where, *other.key_file(mara.authorization))
     assert (done.code, set(report["differences"])) == (10, {"oak 2.0.0", "pine 1.0.0"})
 
 
-async def test_an_owning_organization_is_confirmed_outside_the_repository_url(two: Two) -> None:
+async def test_an_owning_organization_is_confirmed_outside_the_repository_url(
+    two: ImportHubs,
+) -> None:
     await two.source.organization("growers", two.mara)
     await two.node.hub.organization("growers", await two.node.hub.user("grower"))
     await two.mara.publish(package("yew"))

@@ -15,7 +15,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.http import request_log
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.grants import bearer, code, exchange, let_in, second_factor
+from tests.hexhub.grants import authorize_device, bearer, code, exchange, second_factor
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_trusted_publishing import Job
 from tests.support.issuer import issuing
@@ -80,7 +80,7 @@ async def leak(node, issuer, kind):
     """Return a credential of each form that an attacker can derive, and an innocent one."""
     hub = node.hub
     if kind == "sign-in":
-        own, other = [bearer(hub, "olaf", await let_in(hub, "olaf")) for _ in range(2)]
+        own, other = [bearer(hub, "olaf", await authorize_device(hub, "olaf")) for _ in range(2)]
         return [own], other
     if kind == "job":
         await node("issuer", "add", "ci", issuer.url, "--kind", "github")

@@ -23,7 +23,7 @@ SUM = "0" * 64
 
 
 @dataclass(frozen=True)
-class Place:
+class MirrorSite:
     """A mirror, and what is between it and its upstream."""
 
     node: Node
@@ -32,16 +32,16 @@ class Place:
 
     async def fetch(self, path: str) -> bytes:
         """Have a file kept, its bytes on the disk."""
-        answer = await self.node.hub.nobody.get(f"/{path}")
-        assert answer.status == 200, answer.body
+        response = await self.node.hub.nobody.get(f"/{path}")
+        assert response.status == 200, response.body
         mirror = self.node.hub.hub.mirror
         assert mirror is not None
         await mirror.copies.wait_until_stored(path)
-        return answer.body
+        return response.body
 
 
 @pytest_asyncio.fixture
-async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterator[Place]:
+async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterator[MirrorSite]:
     """A mirror of an upstream with pine and oak, and a team with core at the mirror."""
     private = str(upstream_keys[0])
     async with hubs.running(tmp_path / "upstream", signing_key_file=private) as upstream:
@@ -49,20 +49,20 @@ async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterat
         for name in ("pine", "oak"):
             await author.publish(package(name))
         async with (
-            faults.between(upstream.url) as between,
+            faults.fault_proxy(upstream.url) as between,
             operated(tmp_path / "node", **mirror_settings(between, upstream_keys)) as node,
         ):
             mara = await node.hub.user("mara")
             await node.hub.organization("acme", mara)
             assert (await mara.publish(package("core"), repository="acme")).status == 201
             assert (await mara.publish(package("open"))).status == 201
-            yield Place(node, between, tmp_path / "node" / "data")
+            yield MirrorSite(node, between, tmp_path / "node" / "data")
 
 
-async def test_repository_rules_are_added_listed_and_removed(place: Place) -> None:
+async def test_repository_rules_are_added_listed_and_removed(place: MirrorSite) -> None:
     node = place.node
-    said = await node("rules", "deny", "core", "--version", "< 2.0.0", "--repository", "acme")
-    assert (said.code, said.out) == (DONE, "Added rule 'deny core < 2.0.0' for acme\n")
+    output = await node("rules", "deny", "core", "--version", "< 2.0.0", "--repository", "acme")
+    assert (output.code, output.out) == (DONE, "Added rule 'deny core < 2.0.0' for acme\n")
     for arguments in (("cooldown", "1d"), ("allow", "ui"), ("retired",), ("advisory", "high")):
         assert (await node("rules", *arguments, "--repository", "acme")).code == DONE
     await node("rules", "deny", "pine")
@@ -76,22 +76,22 @@ async def test_repository_rules_are_added_listed_and_removed(place: Place) -> No
 
 
 async def test_a_license_rule_is_previewed_added_and_explained(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     node, lock = place.node, tmp_path / "mix.lock"
     lock.write_text(f'%{{"pine": {{:hex, :pine, "1.0.0", "{SUM}", [:mix], [], "hexpm", "{SUM}"}}}}')
     tried = await node("rules", "test", "--lock", str(lock), "--licence", "Apache 2")
     assert (tried.code, "license deny Apache-2.0" in tried.out) == (RULE, True)
-    said = await node("rules", "licence", "deny", "AGPL-*", "--repository", "acme")
-    assert (said.code, said.out) == (DONE, "Added rule 'license deny AGPL-*' for acme\n")
+    output = await node("rules", "licence", "deny", "AGPL-*", "--repository", "acme")
+    assert (output.code, output.out) == (DONE, "Added rule 'license deny AGPL-*' for acme\n")
     assert (await node("rules", "licence", "allow", "MIT", "--package", "p*")).code == DONE
-    wrong = await node("rules", "licence", "deny", "APGL-*")
-    assert "there is no SPDX license" in wrong.err
+    rejected = await node("rules", "licence", "deny", "APGL-*")
+    assert "there is no SPDX license" in rejected.err
     explained = await node("rules", "explain", "pine", "1.0.0")
     assert explained.out == "pine 1.0.0 passes (its license is Apache-2.0)\n"
 
 
-async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Place) -> None:
+async def test_a_release_is_explained_by_the_rules_of_its_repository(place: MirrorSite) -> None:
     node = place.node
     await node("rules", "deny", "*", "--repository", "acme")
     of_acme = await node("rules", "explain", "acme/core", "1.0.0")
@@ -105,7 +105,7 @@ async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Plac
 
 
 async def test_rules_test_evaluates_each_locked_release_in_its_repository(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     lock = tmp_path / "mix.lock"
     rows = (("pine", "hexpm"), ("core", "hub:acme"), ("far", "elsewhere"))
@@ -132,7 +132,7 @@ async def test_rules_test_evaluates_each_locked_release_in_its_repository(
 
 
 async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     node = place.node
     await node("rules", "deny", "core", "--repository", "acme")
@@ -147,7 +147,7 @@ async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
 
 
 async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     lock = tmp_path / "rebar.lock"
     lock.write_text(
@@ -175,7 +175,7 @@ async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
     assert (await node("mirror", "add", "--lock", str(lock))).code == FAILED
 
 
-async def test_a_damaged_cached_file_is_detected_evicted_and_refetched(place: Place) -> None:
+async def test_a_damaged_cached_file_is_detected_evicted_and_refetched(place: MirrorSite) -> None:
     node, path = place.node, "tarballs/pine-1.0.0.tar"
     body = await place.fetch(path)
     assert (await node("mirror", "verify")).out.endswith("0 damaged\n")
@@ -202,7 +202,7 @@ def _is(file: Path, body: bytes) -> bool:
 
 
 async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry_entries(
-    place: Place,
+    place: MirrorSite,
 ) -> None:
     node = place.node
     for name in ("pine", "oak"):
@@ -221,7 +221,9 @@ async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry
     assert [row["path"] for row in left] == ["packages/oak"]
 
 
-async def test_mirror_stats_count_responses_refusals_and_upstream_requests(place: Place) -> None:
+async def test_mirror_stats_count_responses_refusals_and_upstream_requests(
+    place: MirrorSite,
+) -> None:
     node = place.node
     await node("rules", "deny", "oak")
     await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
@@ -247,7 +249,9 @@ def _folder(folder: Path, *names: str) -> str:
     return str(folder)
 
 
-async def test_an_import_hides_no_package_of_the_upstream(place: Place, tmp_path: Path) -> None:
+async def test_an_import_hides_no_package_of_the_upstream(
+    place: MirrorSite, tmp_path: Path
+) -> None:
     """A folder that one hosts oneself holds copies of what its packages need."""
     command = ("import", "static", _folder(tmp_path / "old", "pine", "loom"), "--repository=hexpm")
     command += ("--repository", "acme", "--user", "mara")
@@ -264,7 +268,7 @@ async def test_an_import_hides_no_package_of_the_upstream(place: Place, tmp_path
 
 
 async def test_an_import_reports_names_that_it_could_not_check_upstream(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     mirror = place.node.hub.hub.mirror
     assert mirror is not None
@@ -281,7 +285,7 @@ async def test_an_import_reports_names_that_it_could_not_check_upstream(
 
 
 async def test_builds_of_otp_cross_an_air_gap_whatever_their_size(
-    place: Place, tmp_path: Path
+    place: MirrorSite, tmp_path: Path
 ) -> None:
     otp, folder = bytes(21 << 20), "builds/otp/ubuntu-24.04"
     line = f"OTP-27.3 0123abc 2025-06-01T10:20:30Z {hashlib.sha256(otp).hexdigest()}\n"
@@ -301,7 +305,9 @@ async def test_builds_of_otp_cross_an_air_gap_whatever_their_size(
     assert (await place.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).body == otp
 
 
-async def test_mirror_commands_report_a_release_that_the_upstream_removed(place: Place) -> None:
+async def test_mirror_commands_report_a_release_that_the_upstream_removed(
+    place: MirrorSite,
+) -> None:
     await place.fetch("tarballs/pine-1.0.0.tar")
     mirror = place.node.hub.hub.mirror
     assert mirror is not None

@@ -59,8 +59,8 @@ def test_an_interrupted_command_reports_its_progress(monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr("hexhub.cli.hexhub.main", interrupted)
     output = run("import", environ={})
-    said = "hexhub: interrupted after 2/3 tarballs; run it again to resume\n"
-    assert (output.code, output.err) == (130, said)
+    message = "hexhub: interrupted after 2/3 tarballs; run it again to resume\n"
+    assert (output.code, output.err) == (130, message)
     assert list(progress.track(["a"], "tarballs")) == ["a"]
     assert Progress.reached == ""
 

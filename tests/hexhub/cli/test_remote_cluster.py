@@ -35,7 +35,7 @@ from hexhub.tasks import jobs as job_runner
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
-from tests.hexhub.sites.web.admin.test_admin_everywhere import _node
+from tests.hexhub.sites.web.admin.test_admin_everywhere import running_member
 from tests.ports import free_ports
 from tests.support.polling import eventually
 
@@ -75,7 +75,7 @@ async def pair(tmp_path_factory):
         patch.setattr(cluster_transport, "RETRY_DELAYS_S", (0, 0))
         patch.setattr(job_polling, "RECONNECT_INTERVAL_S", 0)
         a, b = await asyncio.gather(
-            *(stack.enter_async_context(_node(folder, name, nodes)) for name in "ab")
+            *(stack.enter_async_context(running_member(folder, name, nodes)) for name in "ab")
         )
         root = await a.user("root", admin=True, permissions=("admin",))
         reader = await a.user("reader", admin=True, permissions=("admin:read",))

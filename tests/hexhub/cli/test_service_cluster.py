@@ -80,11 +80,11 @@ def test_the_install_plan_derives_the_cluster_settings(build, listed, environmen
 
 
 def test_a_copy_from_a_ring_gets_this_machines_values(build):
-    kept = f"# A comment\n{SECRET}HOST=unrelated\n"
+    retained = f"# A comment\n{SECRET}HOST=unrelated\n"
     ring = f" NODE_NAME = b\nHEXHUB_HOST=10.0.0.2\nCLUSTER_NODES={LIST}\nCLUSTER_JOIN=a@one"
-    written = build(None, kept + ring, "none", joins=True).environment
+    written = build(None, retained + ring, "none", joins=True).environment
     assert written == (
-        f"{kept}HEXHUB_NODE_NAME=a\nHEXHUB_CLUSTER_JOIN=a@10.0.0.1:5000,b@10.0.0.2:5000\n"
+        f"{retained}HEXHUB_NODE_NAME=a\nHEXHUB_CLUSTER_JOIN=a@10.0.0.1:5000,b@10.0.0.2:5000\n"
         "HEXHUB_HOST=10.0.0.1\n"
     )
     assert build(None, written, "member", joins=True).environment == written

@@ -21,7 +21,7 @@ from hexhub.formats.repository import envelope
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import AuditRecord, Provenance, Release
 from tests.hexhub import hubs, mirrors
-from tests.hexhub.backup.test_backup import backup, bring_back
+from tests.hexhub.backup.test_backup import backup, restore_backup
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.programs import require
@@ -243,7 +243,7 @@ async def test_restart_and_restore_with_the_retired_key_in_signing_key_file(tmp_
     async with hubs.running(tmp_path) as hub:
         payload(await hub.nobody.get("/names"), new)
     for name, key, count in (("before", OLD, 1), ("after", new, 2)):
-        await bring_back(tmp_path / f"{name}.tar.gz", tmp_path / name, root=NEW_ROOT)
+        await restore_backup(tmp_path / f"{name}.tar.gz", tmp_path / name, root=NEW_ROOT)
         async with hubs.running(tmp_path / name, secret_key_base=NEW_ROOT.decode()) as hub:
             payload(await hub.nobody.get("/names"), key)
             assert len(hub.hub.keys.registry.public_keys) == count

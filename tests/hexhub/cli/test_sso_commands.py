@@ -30,11 +30,13 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
             with hub.store.view() as view:
                 return users.find(view, "nils").admin
 
-        made = await node("sso", "map", "/dev: Köln", "acme:write")
-        assert made.out == "/dev: Köln grants acme:write; permissions changed for 1 user\n", made
+        created = await node("sso", "map", "/dev: Köln", "acme:write")
+        assert created.out == "/dev: Köln grants acme:write; permissions changed for 1 user\n", (
+            created
+        )
         assert role() == "write"
-        made = await node("sso", "map", "ops", "--admin")
-        assert (made.code, admin()) == (0, True), made
+        created = await node("sso", "map", "ops", "--admin")
+        assert (created.code, admin()) == (0, True), created
         again = await node("sso", "map", "ops", "--admin")
         assert "permissions changed for 0 users" in again.out
         listed = json.loads((await node("sso", "list", "--json")).out)
@@ -55,7 +57,7 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
 
 async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(tmp_path: Path) -> None:
     async with operated(tmp_path) as node:
-        for words, code, said in (
+        for words, code, message in (
             (("map", "dev"), 2, "acme:write, or --admin"),
             (("map", "dev", "acme:write", "--admin"), 2, "either"),
             (("map", "dev", "acme"), 5, "expected ORGANIZATION:read"),
@@ -64,7 +66,7 @@ async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(tmp_path:
             (("remove", "dev"), 3, "the group dev has no such mapping"),
         ):
             output = await node("sso", *words)
-            assert (output.code, said in output.err) == (code, True), (words, output)
+            assert (output.code, message in output.err) == (code, True), (words, output)
 
 
 async def test_sso_map_handles_users_with_a_thousand_groups(tmp_path: Path) -> None:

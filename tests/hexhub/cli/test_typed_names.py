@@ -19,7 +19,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.sites import operator
 from hexhub.sites.operator.specs import spec_of
 from tests.hexhub.cli.test_every_command import ALL
-from tests.hexhub.grants import bearer, let_in, second_factor
+from tests.hexhub.grants import authorize_device, bearer, second_factor
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import with_vendor
@@ -188,7 +188,7 @@ async def stage(scene, target):
 
 
 async def sign_in(scene, target):
-    scene.people[target] = bearer(scene.hub, target, await let_in(scene.hub, target))
+    scene.people[target] = bearer(scene.hub, target, await authorize_device(scene.hub, target))
 
 
 async def enroll(scene, target):

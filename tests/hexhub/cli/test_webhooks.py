@@ -12,10 +12,10 @@ from tests.support.receiver import receiver
 
 async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
     async with operated(tmp_path) as node, receiver() as inbox, sending(node.hub):
-        made = await node("hook", "add", inbox.url, "--event", "release.*")
-        assert made.code == 0, made.err
-        assert made.out.startswith("whsec_")
-        assert made.out.count("\n") == 1
+        created = await node("hook", "add", inbox.url, "--event", "release.*")
+        assert created.code == 0, created.err
+        assert created.out.startswith("whsec_")
+        assert created.out.count("\n") == 1
         (row,) = json.loads((await node("hook", "list", "--json")).out)
         tried = await node("hook", "test", row["id"])
         assert (tried.code, "returned 200" in tried.out) == (0, True), tried
@@ -39,8 +39,8 @@ async def test_the_suggested_command_tests_an_organization_webhook(tmp_path: Pat
         sending(node.hub),
     ):
         await node.hub.organization("acme", await node.hub.user("mara"))
-        made = await node("hook", "add", inbox.url, "--org", "acme")
-        line = made.err.partition("To test it, run: hexhub ")[2].split()
+        created = await node("hook", "add", inbox.url, "--org", "acme")
+        line = created.err.partition("To test it, run: hexhub ")[2].split()
         assert line[-2:] == ["--org", "acme"]
         for typed in (line, line[:-2]):
             assert "the host is not public" in (await node(*typed)).err

@@ -169,8 +169,8 @@ async def test_saved_registry_lists_equal_the_computed_ones(
     path = tmp_path / "registry"
     before = await _chunks(hub.hub.store, path)
     about = {"package": {"ecosystem": "Hex", "name": "ash"}, "versions": ["1.0.0"]}
-    told = osv.read(advisory(affected=[about]))
-    await hub.hub.store.transact(advisories.put, audit.OPERATOR, [told], hub.hub.now())
+    entry = osv.read(advisory(affected=[about]))
+    await hub.hub.store.transact(advisories.put, audit.OPERATOR, [entry], hub.hub.now())
     after = await _chunks(hub.hub.store, path)
     assert before[PUBLIC, "elm"] == after[PUBLIC, "elm"]
     assert before[PUBLIC, "ash"] != after[PUBLIC, "ash"]

@@ -122,14 +122,14 @@ class _Stepped:
 
 async def test_derived_values_include_changes_during_a_refresh(hub: TestHub) -> None:
     store = hub.hub.store
-    told: dict[tuple[str, str], str] = {}
+    reported: dict[tuple[str, str], str] = {}
 
     def changed(key: tuple[str, str], before: str | None, after: str | None) -> None:
-        assert told.get(key) == before
+        assert reported.get(key) == before
         if after is None:
-            del told[key]
+            del reported[key]
         else:
-            told[key] = after
+            reported[key] = after
 
     derived = PerPackage(store, lambda view, package: package.name.upper(), changed=changed)
 
@@ -148,7 +148,7 @@ async def test_derived_values_include_changes_during_a_refresh(hub: TestHub) -> 
     await store.transact(remove, "b")
     await store.transact(remove, "d")
     await stepped
-    assert derived.values == told == {(PUBLIC, "a"): "A", (PUBLIC, "c"): "C"}
+    assert derived.values == reported == {(PUBLIC, "a"): "A", (PUBLIC, "c"): "C"}
 
 
 async def test_full_invalidation_reloads_values_and_drops_deleted_packages(

@@ -19,7 +19,7 @@ def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path,
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, host)])
     now = utc_now()
-    made = (
+    created = (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(subject)
@@ -34,7 +34,7 @@ def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path,
         .sign(key, SHA256())
     )
     certificate_file, key_file = folder / f"{name}.pem", folder / f"{name}.key"
-    certificate_file.write_bytes(made.public_bytes(Encoding.PEM))
+    certificate_file.write_bytes(created.public_bytes(Encoding.PEM))
     key_file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     return certificate_file, key_file
 

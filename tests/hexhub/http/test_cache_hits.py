@@ -59,7 +59,7 @@ async def owner(tmp_path):
 
 async def get(connection, path=PATH, /, **headers):
     connection.head("GET", path, **headers)
-    return await connection.answer()
+    return await connection.read_response()
 
 
 async def test_unknown_headers_do_not_bypass_the_cache(owner, hits):
@@ -94,7 +94,7 @@ async def test_caching_resumes_after_a_body_and_never_inside_it(owner, hits, chu
             connection.send(b"%x\r\n" % len(REQUEST))
         else:
             connection.head("POST", "/nothing", content_length=str(len(REQUEST)))
-        assert (await connection.answer()).status == 404  # before the body arrives
+        assert (await connection.read_response()).status == 404  # before the body arrives
         connection.send(REQUEST)
         assert await connection.silent()
         if chunked:
@@ -102,7 +102,7 @@ async def test_caching_resumes_after_a_body_and_never_inside_it(owner, hits, chu
             assert await connection.silent()
         assert hits == []
         connection.send(REQUEST)
-        assert (await connection.answer()).status == 200
+        assert (await connection.read_response()).status == 200
         assert len(hits) == 1
 
 
@@ -176,7 +176,7 @@ async def test_a_request_inside_an_unfinished_head_is_not_served(owner, hits):
         connection.send(b"GET /nothing HTTP/1.1\r\nX-Note: ")
         assert await connection.silent()
         connection.send(REQUEST)
-        assert (await connection.answer()).status == 404
+        assert (await connection.read_response()).status == 404
     assert hits == []
 
 

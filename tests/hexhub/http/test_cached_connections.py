@@ -36,7 +36,7 @@ async def warm(hub, path):
     async with wire(hub.url) as client:
         for _ in range(2):
             client.send(request(path))
-            assert (await client.answer()).status == 200
+            assert (await client.read_response()).status == 200
 
 
 @asynccontextmanager
@@ -60,7 +60,7 @@ async def test_a_hit_never_overtakes_an_earlier_request(tmp_path, servers):
                 for _ in range(iterations):
                     await asyncio.sleep(0)
                 connection.data_received(request("/names"))
-                assert [(await client.answer()).status for _ in range(2)] == [404, 200]
+                assert [(await client.read_response()).status for _ in range(2)] == [404, 200]
         assert servers[0].cache_hits > 1
 
 
@@ -77,11 +77,11 @@ def test_a_file_is_not_interrupted_on_a_connection_from_a_reader(tmp_path, serve
             handed = TransferredConnection(request(path), 0.0, BUSY_READER)
             following = request("/packages/missing")
             async with connected(lambda: server.adopt_connection(handed), following) as (client, _):
-                intact = (await client.answer()).body == package
+                intact = (await client.read_response()).body == package
                 assert intact
-                assert (await client.answer()).status == 404
+                assert (await client.read_response()).status == 404
                 client.send(following)
-                assert (await client.answer()).status == 404
+                assert (await client.read_response()).status == 404
             assert server.cache_hits > hits
 
     uvloop.run(scenario())
@@ -96,7 +96,7 @@ async def test_an_idle_connection_is_closed_even_if_it_only_had_hits(
         monkeypatch.setattr("hexhub.http.server.KEEPALIVE_S", 0.02)
         handed = TransferredConnection(request("/names"), 0.0, BUSY_READER)
         async with connected(lambda: servers[0].adopt_connection(handed)) as (client, _):
-            assert (await client.answer()).status == 200
+            assert (await client.read_response()).status == 200
             assert await client.closed()
 
 
@@ -154,5 +154,5 @@ async def test_a_request_stops_waiting_for_a_slow_miss(tmp_path, servers, handle
                     second.send(request("/names"))
                 await eventually(lambda: len(handler.callers) == 2)
                 handler.resumed.set()
-                assert (await second.answer()).status == 404
-                assert cause != "pipelining" or (await second.answer()).status == 200
+                assert (await second.read_response()).status == 404
+                assert cause != "pipelining" or (await second.read_response()).status == 200

@@ -47,10 +47,10 @@ async def test_the_header_timeout_does_not_close_a_keep_alive_connection(
     for path in ("/names", "/api"):
         async with wire(hub.url) as connection:
             connection.head("GET", path)
-            assert (await connection.answer()).status == 200
+            assert (await connection.read_response()).status == 200
             assert await connection.silent(0.3)
             connection.head("GET", path)
-            assert (await connection.answer()).status == 200
+            assert (await connection.read_response()).status == 200
 
 
 async def test_a_connection_serves_many_requests(hub: TestHub) -> None:
@@ -62,15 +62,15 @@ async def test_a_connection_serves_many_requests(hub: TestHub) -> None:
             ("/names", 200),
         ):
             connection.head("GET", path)
-            assert (await connection.answer()).status == status
+            assert (await connection.read_response()).status == status
 
 
 async def test_pipelined_requests_are_served_in_order(hub: TestHub) -> None:
     async with wire(hub.url) as connection:
         for path in ("/names", "/api", "/names", "/versions"):
             connection.head("GET", path)
-        answers = [await connection.answer() for _ in range(4)]
-    assert [answer.status for answer in answers] == [200] * 4
+        answers = [await connection.read_response() for _ in range(4)]
+    assert [response.status for response in answers] == [200] * 4
     assert answers[0].body == answers[2].body
     assert answers[1].value["keys_url"]
 
@@ -108,9 +108,9 @@ async def test_a_malformed_request_is_400_and_closes_the_connection(
 ) -> None:
     async with wire(hub.url) as connection:
         connection.send(request_bytes)
-        answer = await connection.answer()
-        assert answer.status in (400, 404)
-        if answer.status == 400:
+        response = await connection.read_response()
+        assert response.status in (400, 404)
+        if response.status == 400:
             assert await connection.closed()
     assert (await hub.nobody.get("/api")).status == 200
 
@@ -118,8 +118,8 @@ async def test_a_malformed_request_is_400_and_closes_the_connection(
 async def test_large_sso_proxy_cookies_are_accepted(hub: TestHub) -> None:
     """They are sent to every host of the domain, and no page is lost for them."""
     cookies = "; ".join(f"sso_{at}={'k' * 3000}" for at in range(4))
-    answer = await hub.nobody.get("/packages", Cookie=cookies, Accept="text/html")
-    assert answer.status == 200
+    response = await hub.nobody.get("/packages", Cookie=cookies, Accept="text/html")
+    assert response.status == 200
 
 
 @pytest.mark.parametrize("header", ["cookie: sso=", "bad header secret"])
@@ -127,8 +127,8 @@ async def test_an_oversized_header_is_not_echoed_in_the_error(hub: TestHub, head
     """Error pages end up in logs and tickets."""
     async with wire(hub.url) as connection:
         connection.send(f"GET / HTTP/1.1\r\n{header}{'secret' * 8000}\r\n\r\n".encode())
-        answer = await connection.answer()
-    assert (answer.status, b"secret" in answer.body) == (400, False)
+        response = await connection.read_response()
+    assert (response.status, b"secret" in response.body) == (400, False)
 
 
 async def test_an_http_1_0_response_is_not_chunked(hub: TestHub) -> None:
@@ -136,9 +136,9 @@ async def test_an_http_1_0_response_is_not_chunked(hub: TestHub) -> None:
     for path in ("/names", "/public_key", "/api"):
         async with wire(hub.url) as connection:
             connection.send(f"GET {path} HTTP/1.0\r\nuser-agent: a\r\n\r\n".encode())
-            answer = await connection.answer()
-            assert answer.status == 200
-            assert "Transfer-Encoding" not in answer.headers
+            response = await connection.read_response()
+            assert response.status == 200
+            assert "Transfer-Encoding" not in response.headers
             assert await connection.closed()
 
 

@@ -21,21 +21,21 @@ async def acorn(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     assert (await mara.publish(package("acorn"))).status == 201
     assert (await mara.publish(package("oak"), repository="forest")).status == 201
-    answer = await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
-    assert answer.status == 201
+    response = await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
+    assert response.status == 201
 
 
 async def test_a_user_agent_is_required_on_the_api_and_nowhere_else(hub: TestHub) -> None:
-    async def ask(path: str, extra: bytes = b"") -> int:
+    async def fetch(path: str, extra: bytes = b"") -> int:
         async with wire(hub.url) as connection:
             connection.send(f"GET {path} HTTP/1.1\r\nhost: h\r\n".encode() + extra + b"\r\n")
-            answer = await connection.answer()
-        if answer.status == 400:
-            assert answer.value == {"status": 400, "message": "User-Agent header is required"}
-        return answer.status
+            response = await connection.read_response()
+        if response.status == 400:
+            assert response.value == {"status": 400, "message": "User-Agent header is required"}
+        return response.status
 
-    assert await ask("/api/packages") == 400
-    assert await ask("/api/packages", b"user-agent:\r\n") == 200
+    assert await fetch("/api/packages") == 400
+    assert await fetch("/api/packages", b"user-agent:\r\n") == 200
     for path in (
         "/names",
         "/packages/acorn",
@@ -44,7 +44,7 @@ async def test_a_user_agent_is_required_on_the_api_and_nowhere_else(hub: TestHub
         "/",
         "/status",
     ):
-        assert await ask(path) == 200
+        assert await fetch(path) == 200
 
 
 async def test_cors_allows_any_origin_except_on_rejected_requests(
@@ -61,7 +61,7 @@ async def test_cors_allows_any_origin_except_on_rejected_requests(
         await Person(hub, None, "wrong").get("/api/packages", Origin="https://a.example"),
         await mara.post("/api/publish", data=b"x", headers={"Origin": "https://a.example"}),
     ]
-    assert all("Access-Control-Allow-Origin" not in answer.headers for answer in refused)
+    assert all("Access-Control-Allow-Origin" not in response.headers for response in refused)
 
 
 @pytest.mark.parametrize(
@@ -83,19 +83,19 @@ async def test_cacheable_resources_have_cache_control_and_an_etag(
     for caller, expected in ((hub.nobody, anonymous), (mara, known)):
         if expected is None:
             continue
-        answer = await caller.get(path)
-        assert answer.status == 200
-        assert answer.headers["Cache-Control"] == expected
-        assert answer.headers["Vary"] == "accept, accept-encoding"
-        assert answer.headers["ETag"]
-        assert ("Last-Modified" in answer.headers) is has_date
+        response = await caller.get(path)
+        assert response.status == 200
+        assert response.headers["Cache-Control"] == expected
+        assert response.headers["Vary"] == "accept, accept-encoding"
+        assert response.headers["ETag"]
+        assert ("Last-Modified" in response.headers) is has_date
 
 
 @pytest.mark.parametrize("path", ["/api/keys", "/api/packages/acorn/owners"])
 async def test_other_resources_are_private_and_have_no_etag(mara: Person, path: str) -> None:
-    answer = await mara.get(path)
-    assert answer.headers["Cache-Control"] == "private, max-age=60"
-    assert "ETag" not in answer.headers
+    response = await mara.get(path)
+    assert response.headers["Cache-Control"] == "private, max-age=60"
+    assert "ETag" not in response.headers
 
 
 @pytest.mark.parametrize(
@@ -105,10 +105,10 @@ async def test_other_resources_are_private_and_have_no_etag(mara: Person, path: 
 async def test_index_credential_tests_and_errors_are_never_cached(
     mara: Person, path: str, status: int
 ) -> None:
-    answer = await mara.get(path)
-    assert answer.status == status
-    assert answer.headers["Cache-Control"] == UNCACHED
-    assert answer.headers["Vary"] == "accept-encoding"
+    response = await mara.get(path)
+    assert response.status == status
+    assert response.headers["Cache-Control"] == UNCACHED
+    assert response.headers["Vary"] == "accept-encoding"
 
 
 @pytest.mark.parametrize(
@@ -119,14 +119,14 @@ async def test_a_matching_etag_returns_304(hub: TestHub, path: str) -> None:
     tag = first.headers["ETag"]
     bare = tag.strip('"')
     for listed in (tag, bare, f"W/{tag}", f'"other", {tag}', f"other,{bare}", "*"):
-        answer = await hub.nobody.get(path, If_None_Match=listed)
-        assert (answer.status, answer.body) == (304, b"")
-        assert answer.headers["ETag"] == tag
-        assert answer.headers["Cache-Control"] == UNCACHED
-        assert answer.headers.get("Last-Modified") == first.headers.get("Last-Modified")
+        response = await hub.nobody.get(path, If_None_Match=listed)
+        assert (response.status, response.body) == (304, b"")
+        assert response.headers["ETag"] == tag
+        assert response.headers["Cache-Control"] == UNCACHED
+        assert response.headers.get("Last-Modified") == first.headers.get("Last-Modified")
     for listed in ('"other"', "", "  "):
-        answer = await hub.nobody.get(path, If_None_Match=listed)
-        assert (answer.status, answer.body) == (200, first.body)
+        response = await hub.nobody.get(path, If_None_Match=listed)
+        assert (response.status, response.body) == (200, first.body)
     headed = await hub.nobody.head(path, If_None_Match=tag)
     assert headed.status == 304
 
@@ -163,22 +163,22 @@ async def test_if_modified_since_applies_only_with_last_modified(hub: TestHub) -
     ],
 )
 async def test_an_invalid_if_modified_since_is_ignored(hub: TestHub, date: str) -> None:
-    answer = await hub.nobody.get("/api/packages/acorn", If_Modified_Since=date)
-    assert answer.status == 200
+    response = await hub.nobody.get("/api/packages/acorn", If_Modified_Since=date)
+    assert response.status == 200
 
 
 async def test_a_request_id_is_echoed_only_if_its_length_is_valid(hub: TestHub) -> None:
     for given in ("a" * 20, "b" * 200):
-        answer = await hub.nobody.get("/api", X_Request_Id=given)
-        assert answer.headers["X-Request-Id"] == given
+        response = await hub.nobody.get("/api", X_Request_Id=given)
+        assert response.headers["X-Request-Id"] == given
     seen = set()
     for given in ("a" * 19, "b" * 201, ""):
         for path in ("/api", "/nothing", "/names"):
-            answer = await hub.nobody.get(path, X_Request_Id=given)
-            made = answer.headers["X-Request-Id"]
-            assert made != given
-            assert 20 <= len(made) <= 200
-            seen.add(made)
+            response = await hub.nobody.get(path, X_Request_Id=given)
+            generated = response.headers["X-Request-Id"]
+            assert generated != given
+            assert 20 <= len(generated) <= 200
+            seen.add(generated)
     assert len(seen) == 9
 
 
@@ -196,8 +196,8 @@ async def test_registry_and_key_are_never_content_encoded(hub: TestHub) -> None:
         "/public_key",
         "/docs/acorn-1.0.0.tar.gz",
     ):
-        answer = await hub.nobody.get(path, Accept_Encoding="gzip, br")
-        assert "Content-Encoding" not in answer.headers
+        response = await hub.nobody.get(path, Accept_Encoding="gzip, br")
+        assert "Content-Encoding" not in response.headers
 
 
 @pytest.mark.parametrize(
@@ -221,15 +221,15 @@ async def test_every_401_has_a_reason_and_one_challenge(
 ) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", "/api/packages", authorization=authorization)
-        answer = await connection.answer()
-    assert (answer.status, answer.value) == (401, {"status": 401, "message": message})
-    assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
+        response = await connection.read_response()
+    assert (response.status, response.value) == (401, {"status": 401, "message": message})
+    assert response.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
 async def test_a_missing_credential_is_reported_in_the_401(hub: TestHub) -> None:
-    answer = await hub.nobody.get("/api/keys")
-    assert answer.value == {"status": 401, "message": "missing authentication information"}
-    assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
+    response = await hub.nobody.get("/api/keys")
+    assert response.value == {"status": 401, "message": "missing authentication information"}
+    assert response.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
 async def test_a_key_is_accepted_with_or_without_the_bearer_prefix(
@@ -250,7 +250,7 @@ async def test_a_stored_user_agent_is_sanitized_and_truncated(hub: TestHub, mara
         connection.head(
             "GET", "/api/users/me", authorization=secret, user_agent="caf\udce9 " + "x" * 400
         )
-        assert (await connection.answer()).status == 200
+        assert (await connection.read_response()).status == 200
     await hub.hub.counters.flush()
     use = (await mara.get("/api/keys/odd-agent")).value["last_use"]
     assert use["user_agent"] == "caf? " + "x" * 250

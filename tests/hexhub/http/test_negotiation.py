@@ -10,7 +10,7 @@ from hypothesis import given, settings, strategies as st
 
 from hexhub.formats.terms import erlang_external
 from hexhub.http import negotiation
-from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
+from tests.hexhub.hubs import ERLANG, Person, Response, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.raw import wire
 from tests.hexhub.shared_hub import hub as hub, mara as mara
@@ -50,15 +50,15 @@ ERLANG_TYPE = "application/vnd.hex+erlang; charset=utf-8"
 async def test_the_accept_header_chooses_the_format(
     hub: TestHub, accept: str, content_type: str
 ) -> None:
-    answer = await hub.nobody.get("/api", Accept=accept)
-    assert answer.status == 200
-    assert answer.headers["Content-Type"] == content_type
-    assert answer.value["keys_url"].endswith("/keys")
+    response = await hub.nobody.get("/api", Accept=accept)
+    assert response.status == 200
+    assert response.headers["Content-Type"] == content_type
+    assert response.value["keys_url"].endswith("/keys")
 
 
 async def test_the_default_response_format_is_json(hub: TestHub) -> None:
-    answer = await hub.nobody.get("/api")
-    assert answer.headers["Content-Type"] == JSON_TYPE
+    response = await hub.nobody.get("/api")
+    assert response.headers["Content-Type"] == JSON_TYPE
 
 
 @pytest.mark.parametrize(
@@ -75,8 +75,8 @@ async def test_the_default_response_format_is_json(hub: TestHub) -> None:
     ],
 )
 async def test_no_acceptable_format_is_406(hub: TestHub, accept: str) -> None:
-    answer = await hub.nobody.get("/api", Accept=accept)
-    assert (answer.status, answer.value) == (406, {"status": 406, "message": None})
+    response = await hub.nobody.get("/api", Accept=accept)
+    assert (response.status, response.value) == (406, {"status": 406, "message": None})
 
 
 async def test_only_the_first_accept_header_counts(hub: TestHub) -> None:
@@ -85,8 +85,8 @@ async def test_only_the_first_accept_header_counts(hub: TestHub) -> None:
             b"GET /api HTTP/1.1\r\nhost: h\r\nuser-agent: a\r\n"
             b"accept: application/vnd.hex+erlang\r\naccept: application/json\r\n\r\n"
         )
-        answer = await connection.answer()
-    assert answer.headers["Content-Type"] == ERLANG_TYPE
+        response = await connection.read_response()
+    assert response.headers["Content-Type"] == ERLANG_TYPE
 
 
 async def test_a_parameter_overrides_the_header(mara: Person) -> None:
@@ -108,13 +108,13 @@ async def test_a_format_of_another_type_is_406(mara: Person, value: object) -> N
 
 async def test_errors_follow_the_accept_header(hub: TestHub) -> None:
     """Those of a resource, and those from before a route is known."""
-    for path, said in (
+    for path, message in (
         ("/api/packages/unknown", "There is no package unknown."),
         ("/api/nothing", "Page not found"),
     ):
-        answer = await hub.nobody.get(path, Accept=ERLANG)
-        assert answer.headers["Content-Type"] == ERLANG_TYPE
-        assert answer.value == {"status": 404, "message": said}
+        response = await hub.nobody.get(path, Accept=ERLANG)
+        assert response.headers["Content-Type"] == ERLANG_TYPE
+        assert response.value == {"status": 404, "message": message}
     malformed = await hub.nobody.post(
         "/api/keys", data=b"\x83", headers={"Content-Type": ERLANG, "Accept": ERLANG}
     )
@@ -166,12 +166,12 @@ async def test_erlang_responses_hold_only_tags_and_atoms_that_clients_read(mara:
         for path in ("/api/packages/acorn", "/api/packages/acorn/releases/1.0.0", "/api/users/me")
     ]
     allowed = {97, 98, 110, 70, 106, 108, 109, 116, 119}
-    assert all(_tags(answer.body) <= allowed for answer in answers)
+    assert all(_tags(response.body) <= allowed for response in answers)
 
 
 async def test_an_erlang_error_matches_the_documented_bytes(hub: TestHub) -> None:
-    answer = await hub.nobody.get("/api", Accept=f"{ERLANG};q=0")
-    assert answer.status == 406
+    response = await hub.nobody.get("/api", Accept=f"{ERLANG};q=0")
+    assert response.status == 406
     refused = erlang_external.encode({"status": 404, "message": None})
     assert (
         refused
@@ -191,20 +191,20 @@ async def test_dates_have_microseconds_in_json_and_seconds_in_erlang(mara: Perso
 
 
 async def test_null_is_encoded_as_nil_in_erlang(mara: Person) -> None:
-    answer = await mara.get("/api/packages/acorn/releases/1.0.0", Accept=ERLANG)
-    assert answer.value["retirement"] is None
-    assert b"\x77\x03nil" in answer.body
+    response = await mara.get("/api/packages/acorn/releases/1.0.0", Accept=ERLANG)
+    assert response.value["retirement"] is None
+    assert b"\x77\x03nil" in response.body
 
 
 async def test_responses_without_a_body_have_no_content_type(mara: Person) -> None:
-    answer = await mara.post(
+    response = await mara.post(
         "/api/packages/acorn/releases/1.0.0/retire", {"reason": "other"}, headers={"Accept": ERLANG}
     )
-    assert (answer.status, answer.body) == (204, b"")
-    assert "Content-Type" not in answer.headers
+    assert (response.status, response.body) == (204, b"")
+    assert "Content-Type" not in response.headers
 
 
-async def _key(mara: Person, content_type: str, data: bytes) -> Answer:
+async def _key(mara: Person, content_type: str, data: bytes) -> Response:
     return await mara.post("/api/keys", data=data, headers={"Content-Type": content_type})
 
 
@@ -222,9 +222,9 @@ async def _key(mara: Person, content_type: str, data: bytes) -> Answer:
 async def test_the_content_type_selects_the_body_parser(
     mara: Person, content_type: str, body: bytes
 ) -> None:
-    answer = await _key(mara, content_type, body)
-    assert answer.status == 201
-    assert answer.value["name"].startswith("k")
+    response = await _key(mara, content_type, body)
+    assert response.status == 201
+    assert response.value["name"].startswith("k")
 
 
 @pytest.mark.parametrize(
@@ -242,8 +242,8 @@ async def test_the_content_type_selects_the_body_parser(
 async def test_a_non_map_or_unparsed_body_supplies_no_parameters(
     mara: Person, content_type: str, body: bytes
 ) -> None:
-    answer = await _key(mara, content_type, body)
-    assert (answer.status, answer.errors) == (422, {"name": "can't be blank"})
+    response = await _key(mara, content_type, body)
+    assert (response.status, response.errors) == (422, {"name": "can't be blank"})
 
 
 @pytest.mark.parametrize(
@@ -270,9 +270,9 @@ async def test_a_non_map_or_unparsed_body_supplies_no_parameters(
     ],
 )
 async def test_a_malformed_body_is_400(mara: Person, content_type: str, body: bytes) -> None:
-    answer = await _key(mara, content_type, body)
-    assert answer.status == 400
-    assert answer.value == {"status": 400, "message": "Bad request"}
+    response = await _key(mara, content_type, body)
+    assert response.status == 400
+    assert response.value == {"status": 400, "message": "Bad request"}
 
 
 async def test_atoms_in_requests_are_taken_as_their_text(mara: Person) -> None:
@@ -289,9 +289,9 @@ async def test_atoms_in_requests_are_taken_as_their_text(mara: Person) -> None:
         + b"\x6d\x00\x00\x00\x09revoke_at"
         + b"\x77\x09undefined"
     )
-    answer = await _key(mara, ERLANG, body)
-    assert answer.status == 201
-    assert answer.value["permissions"] == [{"domain": "api", "resource": None}]
+    response = await _key(mara, ERLANG, body)
+    assert response.status == 201
+    assert response.value["permissions"] == [{"domain": "api", "resource": None}]
 
 
 @pytest.mark.parametrize(
@@ -306,12 +306,12 @@ async def test_atoms_in_requests_are_taken_as_their_text(mara: Person) -> None:
 async def test_an_oversized_parsed_body_is_413(
     mara: Person, content_type: str, size: int, refused: bool
 ) -> None:
-    answer = await _key(mara, content_type, b" " * size)
+    response = await _key(mara, content_type, b" " * size)
     if refused:
         message = f"Payload too large: the limit is {size - 1:,} bytes"
-        assert answer.value == {"status": 413, "message": message}
+        assert response.value == {"status": 413, "message": message}
     else:
-        assert answer.status == 400
+        assert response.status == 400
 
 
 async def test_an_oversized_chunked_body_is_413(hub: TestHub, mara: Person) -> None:
@@ -325,8 +325,8 @@ async def test_an_oversized_chunked_body_is_413(hub: TestHub, mara: Person) -> N
         )
         for _ in range(16):
             connection.send(b"10000\r\n" + b"a" * 65536 + b"\r\n")
-        answer = await connection.answer()
-    assert answer.status == 413
+        response = await connection.read_response()
+    assert response.status == 413
 
 
 @settings(deadline=None)

@@ -10,7 +10,7 @@ from hexhub.schema import User
 from hexhub.task_runner import Task, TaskRunner
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.sites.scim.directory import USER, directing
+from tests.hexhub.sites.scim.directory import USER, running_directory
 
 PASSWORD = "correct horse battery"
 
@@ -21,10 +21,10 @@ def lower_limit(monkeypatch):
     return lambda: monkeypatch.setattr(store, "PROPOSAL_BYTES_MAX", 20)
 
 
-def assert_permanent(answer, caplog):
-    text = answer.body.decode()
-    assert answer.status == 413, text
-    assert "Retry-After" not in answer.headers
+def assert_permanent(response, caplog):
+    text = response.body.decode()
+    assert response.status == 413, text
+    assert "Retry-After" not in response.headers
     assert "too large for the database" in text
     assert "mostly for the table" in text
     assert "try again" not in text.lower()
@@ -46,10 +46,10 @@ async def test_an_oversized_form_transaction_is_a_permanent_error(hub, lower_lim
 
 
 async def test_an_oversized_scim_transaction_is_a_permanent_error(tmp_path, lower_limit, caplog):
-    async with directing(tmp_path) as directory:
+    async with running_directory(tmp_path) as directory:
         lower_limit()
         user = {"schemas": [USER], "userName": "lee@acme.example", "externalId": "1"}
-        assert_permanent(await directory.ask("POST", "/Users", user), caplog)
+        assert_permanent(await directory.send_request("POST", "/Users", user), caplog)
 
 
 async def test_command_does_not_exit_with_the_code_for_an_outage(tmp_path, lower_limit):

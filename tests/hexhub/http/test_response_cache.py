@@ -31,7 +31,7 @@ CHANGING = re.compile(rb"(X-Request-Id: [0-9a-f]{32}|Date: [^\r]+)\r\n")
 
 
 @dataclass
-class Faces:
+class ServingModes:
     """One hub with three faces: with readers, with the cache only, and without."""
 
     hub: TestHub
@@ -39,7 +39,7 @@ class Faces:
     stranger: Person
     ports: tuple[int, int, int]
 
-    async def ask(
+    async def send_request(
         self, port: int, data: bytes, cuts: tuple[int, ...], last: bytes
     ) -> tuple[bytes, bool]:
         """Send bytes in pieces, then a last request that closes; all that comes, and whether it
@@ -52,22 +52,22 @@ class Faces:
                 await writer.drain()
                 await asyncio.sleep(0.002)
             writer.write(last)
-        answer, in_order = await asyncio.wait_for(receiving, 120)
+        response, in_order = await asyncio.wait_for(receiving, 120)
         writer.close()
         with suppress(ConnectionError):
             await writer.wait_closed()
         if not in_order:
-            answer = answer[: answer.rfind(b"\r\n") + 2]  # what is left of a line is no line
-        return NO_HTTP.sub(b"HTTP/1.0 400", CHANGING.sub(b"", answer)), in_order
+            response = response[: response.rfind(b"\r\n") + 2]  # what is left of a line is no line
+        return NO_HTTP.sub(b"HTTP/1.0 400", CHANGING.sub(b"", response)), in_order
 
     async def all(self, data: bytes, cuts: tuple[int, ...] = (), last: bytes = LAST) -> bytes:
         """What every face answers, which is the same."""
-        asking = (self.ask(port, data, cuts, last) for port in self.ports)
+        asking = (self.send_request(port, data, cuts, last) for port in self.ports)
         answers = await asyncio.gather(*asking)
-        longest = max((answer for answer, _ in answers), key=len)
-        for answer, in_order in answers:
+        longest = max((response for response, _ in answers), key=len)
+        for response, in_order in answers:
             # A reset may overtake what was sent before it.
-            assert answer == longest if in_order else longest.startswith(answer)
+            assert response == longest if in_order else longest.startswith(response)
         return longest
 
 
@@ -83,7 +83,7 @@ async def received(reader: asyncio.StreamReader) -> tuple[bytes, bool]:
 
 
 @asynccontextmanager
-async def three_faces(folder: Path) -> AsyncIterator[Faces]:
+async def serving_modes(folder: Path) -> AsyncIterator[ServingModes]:
     async with AsyncExitStack() as stack:
         hub = await stack.enter_async_context(hubs.running(folder, face="readers"))
         mara, stranger = await hub.user("mara"), await hub.user("nils")
@@ -104,14 +104,14 @@ async def three_faces(folder: Path) -> AsyncIterator[Faces]:
             stack.push_async_callback(runner.cleanup)
             await TCPSite(runner, "127.0.0.1", 0).start()
             ports.append(runner.addresses[0][1])
-        yield Faces(hub, mara, stranger, (ports[0], ports[1], ports[2]))
+        yield ServingModes(hub, mara, stranger, (ports[0], ports[1], ports[2]))
         assert not hub.faults, hub.faults[0]
 
 
 @pytest.fixture
-async def faces(tmp_path: Path) -> AsyncIterator[Faces]:
-    async with three_faces(tmp_path) as made:
-        yield made
+async def modes(tmp_path: Path) -> AsyncIterator[ServingModes]:
+    async with serving_modes(tmp_path) as created:
+        yield created
 
 
 def head(method: str, path: str, *lines: str) -> bytes:
@@ -194,17 +194,17 @@ def requests(draw: st.DrawFn) -> bytes:
 @st.composite
 def no_requests(draw: st.DrawFn) -> bytes:
     """Bytes that are no HTTP. Alone: what aiohttp makes of others beside them is a matter of time."""
-    method, wrong = draw(
+    method, invalid = draw(
         st.sampled_from([("get", "A: b"), ("GET", "Bad header"), ("GET", " a: b")])
     )
-    return head(method, draw(PATHS), *draw(st.lists(HEADERS, max_size=2)), wrong)
+    return head(method, draw(PATHS), *draw(st.lists(HEADERS, max_size=2)), invalid)
 
 
 @dataclass
 class Loop:
     """A loop that a property test may use again and again."""
 
-    faces: Faces
+    faces: ServingModes
     runner: asyncio.Runner
 
     def all(self, data: bytes, cuts: tuple[int, ...] = (), last: bytes = LAST) -> None:
@@ -217,7 +217,7 @@ class Loop:
 @pytest.fixture(scope="module")
 def loop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Loop]:
     with asyncio.Runner() as runner:
-        three = three_faces(tmp_path_factory.mktemp("faces"))
+        three = serving_modes(tmp_path_factory.mktemp("faces"))
         yield Loop(runner.run(three.__aenter__()), runner)
         runner.run(three.__aexit__(None, None, None))
 
@@ -281,10 +281,12 @@ def test_malformed_requests_get_identical_responses_in_every_mode(loop: Loop, se
     loop.all(sent, last=b"")
 
 
-async def test_a_get_with_a_body_gets_identical_responses_in_every_mode(faces: Faces) -> None:
+async def test_a_get_with_a_body_gets_identical_responses_in_every_mode(
+    modes: ServingModes,
+) -> None:
     request = head("GET", "/packages/acorn", "Content-Length: 3")
     for _ in range(3):
-        assert (await faces.all(request + b"abc", (len(request),))).startswith(b"HTTP/1.1 200 ")
+        assert (await modes.all(request + b"abc", (len(request),))).startswith(b"HTTP/1.1 200 ")
 
 
 @pytest.mark.long
@@ -300,59 +302,59 @@ def test_many_random_requests_get_identical_responses_in_every_mode(
     "step", [11, pytest.param(1, marks=pytest.mark.long)], ids=["some cuts", "every cut"]
 )
 async def test_a_fragmented_request_gets_identical_responses_in_every_mode(
-    faces: Faces, step: int
+    modes: ServingModes, step: int
 ) -> None:
     for path in ("/packages/acorn", "/repos/acme/packages/hidden"):
-        request = head("GET", path, "Accept: */*", f"Authorization: {faces.mara.authorization}")
+        request = head("GET", path, "Accept: */*", f"Authorization: {modes.mara.authorization}")
         for _ in range(3):
-            await faces.all(request)
+            await modes.all(request)
         for cut in range(1, len(request), step):
-            assert (await faces.all(request, (cut,))).startswith(b"HTTP/1.1 200 ")
+            assert (await modes.all(request, (cut,))).startswith(b"HTTP/1.1 200 ")
 
 
-async def test_cache_hits_count_as_downloads(faces: Faces) -> None:
+async def test_cache_hits_count_as_downloads(modes: ServingModes) -> None:
     for _ in range(3):
-        assert (await faces.hub.nobody.get("/tarballs/acorn-1.0.0.tar")).status == 200
-    assert (await faces.hub.nobody.request("HEAD", "/tarballs/acorn-1.0.0.tar")).status == 200
-    await faces.hub.counted()
-    await faces.hub.hub.counters.flush()
-    faces.hub.clock.ahead = timedelta(days=1)
-    release = (await faces.hub.nobody.get("/api/packages/acorn/releases/1.0.0")).value
+        assert (await modes.hub.nobody.get("/tarballs/acorn-1.0.0.tar")).status == 200
+    assert (await modes.hub.nobody.request("HEAD", "/tarballs/acorn-1.0.0.tar")).status == 200
+    await modes.hub.counted()
+    await modes.hub.hub.counters.flush()
+    modes.hub.clock.ahead = timedelta(days=1)
+    release = (await modes.hub.nobody.get("/api/packages/acorn/releases/1.0.0")).value
     assert release["downloads"] == 3
 
 
-async def test_a_publish_is_seen_by_the_next_request(faces: Faces) -> None:
+async def test_a_publish_is_seen_by_the_next_request(modes: ServingModes) -> None:
     paths = ("/packages/acorn", "/versions", "/names", "/repo/packages/acorn", "/api/packages")
     for path in (*paths, "/repos/acme/names"):
         for _ in range(3):
-            await faces.all(head("GET", path, "User-Agent: x"))
-    await faces.mara.publish(tarball("acorn", "1.2.0", {"a": b"y"}))
-    await faces.mara.publish(tarball("beech", "1.0.0", {"a": b"y"}))
+            await modes.all(head("GET", path, "User-Agent: x"))
+    await modes.mara.publish(tarball("acorn", "1.2.0", {"a": b"y"}))
+    await modes.mara.publish(tarball("beech", "1.0.0", {"a": b"y"}))
     for path in paths:
-        before = await faces.all(head("GET", path, "User-Agent: x"))
+        before = await modes.all(head("GET", path, "User-Agent: x"))
         assert before.startswith(b"HTTP/1.1 200 ")
 
 
-async def test_a_replaced_tarball_is_never_sent_again(faces: Faces) -> None:
+async def test_a_replaced_tarball_is_never_sent_again(modes: ServingModes) -> None:
     path = "/tarballs/acorn-1.0.0.tar"
-    first = (await faces.hub.nobody.get(path)).body
-    assert (await faces.hub.nobody.get(path)).body == first
+    first = (await modes.hub.nobody.get(path)).body
+    assert (await modes.hub.nobody.get(path)).body == first
     second = tarball("acorn", "1.0.0", {"a": b"z" * 500})
-    assert (await faces.mara.publish(second, replace=True)).status == 200
-    assert (await faces.hub.nobody.get(path)).body == second
+    assert (await modes.mara.publish(second, replace=True)).status == 200
+    assert (await modes.hub.nobody.get(path)).body == second
 
 
-async def test_repeated_conditional_requests_return_304(faces: Faces) -> None:
-    etag = (await faces.hub.nobody.get("/packages/acorn")).headers["ETag"]
+async def test_repeated_conditional_requests_return_304(modes: ServingModes) -> None:
+    etag = (await modes.hub.nobody.get("/packages/acorn")).headers["ETag"]
     request = head("GET", "/packages/acorn", f"If-None-Match: {etag}")
     for _ in range(3):
-        assert (await faces.all(request)).startswith(b"HTTP/1.1 304 ")
+        assert (await modes.all(request)).startswith(b"HTTP/1.1 304 ")
 
 
-async def test_a_request_embedded_in_a_header_is_not_served(faces: Faces) -> None:
-    await faces.all(head("GET", "/packages/acorn"))
+async def test_a_request_embedded_in_a_header_is_not_served(modes: ServingModes) -> None:
+    await modes.all(head("GET", "/packages/acorn"))
     start = b"GET /names HTTP/1.1\r\nHost: hub\r\nX-Odd: "
-    await faces.all(start + head("GET", "/packages/acorn"), (len(start),))
+    await modes.all(start + head("GET", "/packages/acorn"), (len(start),))
 
 
 @settings(max_examples=400, deadline=None, derandomize=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import pytest_asyncio
 
-from tests.hexhub.hubs import AGENT, Answer, Person, TestHub
+from tests.hexhub.hubs import AGENT, Person, Response, TestHub
 from tests.hexhub.packages import docs, package
 from tests.hexhub.raw import wire
 from tests.hexhub.shared_hub import hub as hub, mara as mara
@@ -20,8 +20,8 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 async def acorn(mara: Person) -> None:
     """A package with docs."""
     assert (await mara.publish(package("acorn"))).status == 201
-    answer = await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
-    assert answer.status == 201
+    response = await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
+    assert response.status == 201
 
 
 @pytest.mark.usefixtures("acorn")
@@ -41,16 +41,16 @@ async def acorn(mara: Person) -> None:
 async def test_redundant_slashes_in_a_path_are_ignored(hub: TestHub, path: str) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", path)
-        answer = await connection.answer()
-    assert answer.status == 200
-    assert answer.value["name"] == "acorn"
+        response = await connection.read_response()
+    assert response.status == 200
+    assert response.value["name"] == "acorn"
 
 
 async def test_an_absolute_url_is_accepted_as_the_request_target(hub: TestHub) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", f"{hub.url}/api")
-        answer = await connection.answer()
-    assert answer.value["keys_url"].endswith("/api/keys")
+        response = await connection.read_response()
+    assert response.value["keys_url"].endswith("/api/keys")
 
 
 async def test_the_index_is_found_with_and_without_a_slash(hub: TestHub) -> None:
@@ -87,18 +87,18 @@ async def test_the_index_is_found_with_and_without_a_slash(hub: TestHub) -> None
 async def test_an_unknown_path_or_verb_is_404_and_never_405(
     mara: Person, method: str, path: str
 ) -> None:
-    answer = await mara.request(method, path, headers={"Accept": "application/json"})
-    assert answer.status == 404
-    assert answer.value == NOT_FOUND
-    assert "Allow" not in answer.headers
+    response = await mara.request(method, path, headers={"Accept": "application/json"})
+    assert response.status == 404
+    assert response.value == NOT_FOUND
+    assert "Allow" not in response.headers
 
 
 async def test_an_unknown_path_is_404_before_authentication(
     hub: TestHub,
 ) -> None:
-    wrong = Person(hub, None, "no such key")
-    answer = await wrong.get("/api/nothing", Accept="text/html")
-    assert answer.status == 404
+    invalid_caller = Person(hub, None, "no such key")
+    response = await invalid_caller.get("/api/nothing", Accept="text/html")
+    assert response.status == 404
 
 
 @pytest.mark.usefixtures("acorn")
@@ -147,9 +147,9 @@ async def test_head_is_get_without_the_body(mara: Person, path: str) -> None:
 VARYING = {"date", "x-request-id", "content-security-policy"}
 
 
-def _steady(answer: Answer) -> dict[str, str]:
+def _steady(response: Response) -> dict[str, str]:
     """Headers that do not differ from one answer to the next; an empty body needs no length."""
-    headers = {name.lower(): value for name, value in answer.headers.items()}
+    headers = {name.lower(): value for name, value in response.headers.items()}
     return {
         name: value
         for name, value in headers.items()
@@ -158,15 +158,15 @@ def _steady(answer: Answer) -> dict[str, str]:
 
 
 async def test_head_of_metrics_has_no_body(hub: TestHub) -> None:
-    answer = await hub.nobody.head("/metrics")
-    assert (answer.status, answer.body) == (200, b"")
+    response = await hub.nobody.head("/metrics")
+    assert (response.status, response.body) == (200, b"")
 
 
 async def test_the_method_parameter_overrides_post(mara: Person) -> None:
-    made = await mara.post("/api/keys", {"name": "extra"})
-    answer = await mara.post("/api/keys/extra", {"_method": "DELETE"})
-    assert made.status == 201
-    assert answer.status == 200
+    created = await mara.post("/api/keys", {"name": "extra"})
+    response = await mara.post("/api/keys/extra", {"_method": "DELETE"})
+    assert created.status == 201
+    assert response.status == 200
     assert (await mara.get("/api/keys/extra")).status == 404
 
 
@@ -178,8 +178,8 @@ async def test_parameters_come_from_path_then_body_then_query(mara: Person) -> N
 
 
 async def test_the_last_of_several_values_in_a_query_counts(mara: Person) -> None:
-    answer = await mara.post("/api/keys?name=first&name=second")
-    assert answer.value["name"] == "second"
+    response = await mara.post("/api/keys?name=first&name=second")
+    assert response.value["name"] == "second"
 
 
 @pytest.mark.usefixtures("acorn")
@@ -193,8 +193,8 @@ NUL = "/api/users/a%00b"
 
 async def test_a_nul_in_path_or_query_is_400(mara: Person) -> None:
     for path in (NUL, "/api/packages?search=%00", "/api/packages?%00=1"):
-        answer = await mara.get(path)
-        assert (answer.status, answer.value["message"]) == (400, "Bad request")
+        response = await mara.get(path)
+        assert (response.status, response.value["message"]) == (400, "Bad request")
 
 
 async def test_request_checks_run_in_the_documented_order(hub: TestHub) -> None:
@@ -211,7 +211,7 @@ async def test_request_checks_run_in_the_documented_order(hub: TestHub) -> None:
                 )
             else:
                 connection.head("GET", path, **fields)
-            return (await connection.answer()).status
+            return (await connection.read_response()).status
 
     assert await status("/api/nothing" + "/a%00b", Accept="text/html") == 404
     assert await status(NUL, Accept="text/html", **{"User-Agent": ""}) == 406
@@ -220,10 +220,10 @@ async def test_request_checks_run_in_the_documented_order(hub: TestHub) -> None:
 
 
 async def test_a_malformed_body_is_400_even_on_an_unknown_path(mara: Person) -> None:
-    answer = await mara.post(
+    response = await mara.post(
         "/api/nothing", data=b"{", headers={"Content-Type": "application/json"}
     )
-    assert answer.status == 400
+    assert response.status == 400
 
 
 @pytest.mark.parametrize("header", [{}, {"authorization": ""}])
@@ -231,16 +231,16 @@ async def test_an_invalid_version_is_400_before_authorization(
     mara: Person, hub: TestHub, header: dict[str, str]
 ) -> None:
     for caller in (mara, hub.nobody):
-        answer = await caller.delete("/api/packages/acorn/releases/not-a-version")
-        assert answer.status == 400
-        assert answer.value == {"status": 400, "message": "invalid version: not-a-version"}
+        response = await caller.delete("/api/packages/acorn/releases/not-a-version")
+        assert response.status == 400
+        assert response.value == {"status": 400, "message": "invalid version: not-a-version"}
 
 
 async def test_a_bad_credential_fails_public_reads_too(hub: TestHub) -> None:
-    answer = await Person(hub, None, "0" * 32).get("/api/packages")
-    assert answer.status == 401
-    assert answer.value == {"status": 401, "message": "invalid API key"}
-    assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
+    response = await Person(hub, None, "0" * 32).get("/api/packages")
+    assert response.status == 401
+    assert response.value == {"status": 401, "message": "invalid API key"}
+    assert response.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
 async def test_duplicate_authorization_headers_are_treated_as_anonymous(hub: TestHub) -> None:
@@ -249,5 +249,5 @@ async def test_duplicate_authorization_headers_are_treated_as_anonymous(hub: Tes
             b"GET /api/packages HTTP/1.1\r\nhost: h\r\nuser-agent: a\r\n"
             b"authorization: x\r\nauthorization: y\r\n\r\n"
         )
-        answer = await connection.answer()
-    assert answer.status == 200
+        response = await connection.read_response()
+    assert response.status == 200

@@ -50,15 +50,15 @@ async def slow_client(
 async def test_a_large_tarball_arrives_whole(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
     for _ in range(2):
-        answer = await hub.nobody.get(PATH)
-        assert answer.headers["Content-Length"] == str(len(data))
-        assert answer.body == data
+        response = await hub.nobody.get(PATH)
+        assert response.headers["Content-Length"] == str(len(data))
+        assert response.body == data
 
 
 async def test_concurrent_large_downloads_are_complete(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
     answers = await asyncio.gather(*(hub.nobody.get(PATH) for _ in range(8)))
-    assert all(answer.body == data for answer in answers)
+    assert all(response.body == data for response in answers)
 
 
 async def test_a_slow_client_gets_every_byte(hub: TestHub, mara: Person) -> None:
@@ -68,9 +68,9 @@ async def test_a_slow_client_gets_every_byte(hub: TestHub, mara: Person) -> None
 
 async def test_a_range_request_returns_part_of_a_large_tarball(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
-    answer = await hub.nobody.get(PATH, Range="bytes=1000000-2999999")
-    assert answer.status == 206
-    assert answer.body == data[1_000_000:3_000_000]
+    response = await hub.nobody.get(PATH, Range="bytes=1000000-2999999")
+    assert response.status == 206
+    assert response.body == data[1_000_000:3_000_000]
     last = await hub.nobody.get(PATH, Range="bytes=-5")
     assert last.body == data[-5:]
 

@@ -94,8 +94,8 @@ def lost(monkeypatch: pytest.MonkeyPatch, mara: Person) -> Iterator[None]:
 async def test_an_unknown_credential_is_503_without_a_leader(hub: TestHub, mara: Person) -> None:
     for path in ("/api/packages/decimal", "/repos/acme/names"):
         for secret in (UNKNOWN, f"Bearer {UNKNOWN}"):
-            answer = await hub.nobody.get(path, authorization=secret)
-            assert (answer.status, "Retry-After" in answer.headers) == (503, True), path
+            response = await hub.nobody.get(path, authorization=secret)
+            assert (response.status, "Retry-After" in response.headers) == (503, True), path
     assert (await mara.get("/api/packages/decimal")).status == 200
 
 

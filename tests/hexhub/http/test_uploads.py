@@ -36,7 +36,9 @@ async def acorn(mara: Person) -> None:
     assert (await mara.publish(package("acorn"))).status == 201
 
 
-def _ask(connection: Wire, path: str, caller: Person | None, **headers: str) -> None:
+def _send_upload_headers(
+    connection: Wire, path: str, caller: Person | None, **headers: str
+) -> None:
     sent = {"expect": "100-continue", "content_type": OCTETS} | headers
     if caller is not None:
         sent["authorization"] = caller.authorization or ""
@@ -55,10 +57,10 @@ async def test_expect_continue_receives_100_before_the_upload(
     hub: TestHub, mara: Person, path: str, body: bytes, status: int
 ) -> None:
     async with wire(hub.url) as connection:
-        _ask(connection, path, mara, content_length=str(len(body)))
-        assert (await connection.answer()).status == 100
+        _send_upload_headers(connection, path, mara, content_length=str(len(body)))
+        assert (await connection.read_response()).status == 100
         connection.send(body)
-        assert (await connection.answer()).status == status
+        assert (await connection.read_response()).status == status
 
 
 @pytest.mark.parametrize(
@@ -91,11 +93,11 @@ async def test_an_unauthorized_upload_is_rejected_before_its_body(
         "unverified": await _person(hub, "lena", verified=False),
     }
     async with wire(hub.url) as connection:
-        _ask(connection, path, callers[who], content_length="1000", accept=ERLANG)
-        answer = await connection.answer()
-        assert answer.status == status
-        assert answer.value["status"] == status
-        assert answer.headers["Connection"] == "close"
+        _send_upload_headers(connection, path, callers[who], content_length="1000", accept=ERLANG)
+        response = await connection.read_response()
+        assert response.status == status
+        assert response.value["status"] == status
+        assert response.headers["Connection"] == "close"
         assert await connection.closed()
 
 
@@ -107,9 +109,9 @@ async def _person(hub: TestHub, name: str, *, verified: bool = True) -> Person:
 
 async def test_expect_continue_without_content_length_is_411(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
-        _ask(connection, NAMED, mara, transfer_encoding="chunked")
-        answer = await connection.answer()
-        assert (answer.status, answer.value) == (411, {"status": 411, "message": None})
+        _send_upload_headers(connection, NAMED, mara, transfer_encoding="chunked")
+        response = await connection.read_response()
+        assert (response.status, response.value) == (411, {"status": 411, "message": None})
         assert await connection.closed()
 
 
@@ -117,9 +119,9 @@ async def test_an_announced_length_above_16_mib_is_refused_unread(
     hub: TestHub, mara: Person
 ) -> None:
     async with wire(hub.url) as connection:
-        _ask(connection, NAMED, mara, content_length=str(16 * MIB + 1))
-        answer = await connection.answer()
-        assert (answer.status, answer.errors) == (422, {"tar": TOO_BIG})
+        _send_upload_headers(connection, NAMED, mara, content_length=str(16 * MIB + 1))
+        response = await connection.read_response()
+        assert (response.status, response.errors) == (422, {"tar": TOO_BIG})
         assert await connection.closed()
 
 
@@ -127,9 +129,11 @@ async def test_an_announced_length_above_16_mib_is_refused_unread(
 async def test_other_expect_values_are_ignored(hub: TestHub, mara: Person, value: str) -> None:
     body = package("acorn")
     async with wire(hub.url) as connection:
-        _ask(connection, f"{NAMED}?replace=true", mara, content_length=str(len(body)), expect=value)
+        _send_upload_headers(
+            connection, f"{NAMED}?replace=true", mara, content_length=str(len(body)), expect=value
+        )
         connection.send(body)
-        assert (await connection.answer()).status == 200
+        assert (await connection.read_response()).status == 200
 
 
 async def test_no_100_continue_is_sent_without_expect(hub: TestHub, mara: Person) -> None:
@@ -143,7 +147,7 @@ async def test_no_100_continue_is_sent_without_expect(hub: TestHub, mara: Person
         )
         assert await connection.silent()
         connection.send(body)
-        assert (await connection.answer()).status == 200
+        assert (await connection.read_response()).status == 200
 
 
 async def test_the_duplicate_content_type_from_gleam_is_accepted(
@@ -161,14 +165,14 @@ async def test_the_duplicate_content_type_from_gleam_is_accepted(
                 content_length=str(len(body)),
             )
             connection.send(body)
-            assert (await connection.answer()).status == 201
+            assert (await connection.read_response()).status == 201
 
 
 @pytest.mark.parametrize("path", [NAMED, UNNAMED, DOCS])
 async def test_more_than_20_mib_is_a_validation_error(mara: Person, path: str) -> None:
     """Not a 413, which rebar3's plugin prints as success."""
-    answer = await mara.post(path, data=bytes(20 * MIB + 1))
-    assert (answer.status, answer.errors) == (422, {"tar": TOO_BIG})
+    response = await mara.post(path, data=bytes(20 * MIB + 1))
+    assert (response.status, response.errors) == (422, {"tar": TOO_BIG})
 
 
 async def test_a_body_in_chunks_is_bounded_while_it_is_read(hub: TestHub, mara: Person) -> None:
@@ -179,13 +183,13 @@ async def test_a_body_in_chunks_is_bounded_while_it_is_read(hub: TestHub, mara: 
         chunk = bytes(MIB)
         for _ in range(21):
             connection.send(f"{len(chunk):x}\r\n".encode() + chunk + b"\r\n")
-        answer = await connection.answer()
-        assert (answer.status, answer.errors) == (422, {"tar": TOO_BIG})
+        response = await connection.read_response()
+        assert (response.status, response.errors) == (422, {"tar": TOO_BIG})
 
 
 async def test_a_tarball_above_16_mib_is_refused(mara: Person) -> None:
-    answer = await mara.post(NAMED, data=bytes(16 * MIB + 1))
-    assert (answer.status, answer.errors) == (422, {"tar": TOO_BIG})
+    response = await mara.post(NAMED, data=bytes(16 * MIB + 1))
+    assert (response.status, response.errors) == (422, {"tar": TOO_BIG})
 
 
 async def test_the_package_size_limit_is_configurable(tmp_path: Path) -> None:
@@ -197,8 +201,8 @@ async def test_the_package_size_limit_is_configurable(tmp_path: Path) -> None:
         assert len(big) > 16 * MIB
         assert (await mara.post(NAMED, data=big)).status == 201
         assert (await hub.nobody.get("/tarballs/acorn-1.0.0.tar")).body == big
-        answer = await mara.post(NAMED, data=bytes(17 * MIB + 1))
-        assert answer.errors == {"tar": TOO_BIG.replace("16", "17")}
+        response = await mara.post(NAMED, data=bytes(17 * MIB + 1))
+        assert response.errors == {"tar": TOO_BIG.replace("16", "17")}
 
 
 @pytest.mark.parametrize("encoding", ["gzip", "x-gzip", "deflate", "br", "identity"])
@@ -207,9 +211,9 @@ async def test_uploads_are_stored_unchanged_regardless_of_content_encoding(
 ) -> None:
     body = docs(encoding)
     headers = {"Content-Encoding": encoding, "Content-Type": "application/x-tar"}
-    answer = await mara.post(DOCS, data=body, headers=headers)
-    assert (answer.status, answer.body) == (201, b"")
-    assert "Content-Type" not in answer.headers
+    response = await mara.post(DOCS, data=body, headers=headers)
+    assert (response.status, response.body) == (201, b"")
+    assert "Content-Type" not in response.headers
     assert (await mara.get("/docs/acorn-1.0.0.tar.gz")).body == body
     assert gzip.decompress(body)
 
@@ -218,10 +222,10 @@ async def test_uploads_are_stored_unchanged_regardless_of_content_encoding(
     "content_type", ["application/x-tar", "text/plain", "application/gzip", ""]
 )
 async def test_uploads_may_have_any_content_type(mara: Person, content_type: str) -> None:
-    answer = await mara.post(
+    response = await mara.post(
         f"{NAMED}?replace=true", data=package("acorn"), headers={"Content-Type": content_type}
     )
-    assert answer.status == 200
+    assert response.status == 200
 
 
 @pytest.mark.parametrize(
@@ -230,8 +234,8 @@ async def test_uploads_may_have_any_content_type(mara: Person, content_type: str
 async def test_a_tarball_with_a_structured_content_type_is_400(
     mara: Person, content_type: str
 ) -> None:
-    answer = await mara.post(NAMED, data=package("acorn"), headers={"Content-Type": content_type})
-    assert answer.status == 400
+    response = await mara.post(NAMED, data=package("acorn"), headers={"Content-Type": content_type})
+    assert response.status == 400
 
 
 @pytest.fixture
@@ -256,8 +260,8 @@ async def test_a_client_that_stops_sending_gets_408(
             content_length="1000",
         )
         connection.send(b"{" + bytes(10))
-        answer = await connection.answer()
-        assert (answer.status, answer.value["message"]) == (408, "Request timeout")
+        response = await connection.read_response()
+        assert (response.status, response.value["message"]) == (408, "Request timeout")
     assert _spooled(hub) == []
 
 
@@ -293,8 +297,8 @@ async def test_an_upload_timeout_is_500_for_rebar3(hub: TestHub, mara: Person) -
             content_length="10",
             user_agent=REBAR3_AGENT,
         )
-        answer = await connection.answer()
-    assert (answer.status, answer.value) == (500, {"status": 408, "message": "Request timeout"})
+        response = await connection.read_response()
+    assert (response.status, response.value) == (500, {"status": 408, "message": "Request timeout"})
 
 
 @pytest.mark.parametrize(
@@ -313,11 +317,11 @@ async def test_rebar3_gets_500_where_it_would_print_success(
 ) -> None:
     sent = {"User-Agent": REBAR3_AGENT} | headers
     body = b"{" if "Content-Type" in headers else None
-    answer = await mara.request(method, path, data=body, headers=sent)
+    response = await mara.request(method, path, data=body, headers=sent)
     other = await mara.request(method, path, data=body, headers=headers)
-    assert (answer.status, answer.value["status"]) == (500, meant)
+    assert (response.status, response.value["status"]) == (500, meant)
     assert other.status == meant
-    assert answer.value == other.value
+    assert response.value == other.value
 
 
 @pytest.mark.parametrize(
@@ -335,8 +339,8 @@ async def test_rebar3_gets_the_plain_status_everywhere_else(
 ) -> None:
     sent = {"User-Agent": REBAR3_AGENT} | headers
     body = b"{" if "Content-Type" in headers else None
-    answer = await mara.request(method, path, data=body, headers=sent)
-    assert answer.status == status
+    response = await mara.request(method, path, data=body, headers=sent)
+    assert response.status == status
 
 
 async def test_an_aborted_upload_leaves_no_spool_file(hub: TestHub, mara: Person) -> None:
@@ -360,7 +364,7 @@ async def test_a_malformed_chunk_is_400(hub: TestHub, mara: Person, pause_s: flo
         )
         await asyncio.sleep(pause_s)
         connection.send(b"5\r\nhello\r\nzz\r\n")
-        assert (await connection.answer()).status == 400
+        assert (await connection.read_response()).status == 400
     await eventually(lambda: _spooled(hub) == [])
 
 
@@ -370,6 +374,6 @@ async def test_a_form_encoded_upload_error_names_the_correct_content_type(
 ) -> None:
     """As `curl --data-binary @acorn.tar` does without a header."""
     form = {"Content-Type": "application/x-www-form-urlencoded"}
-    answer = await mara.post("/api/publish", data=b"\xff" * size, headers=form)
-    assert answer.status in (400, 413)
-    assert "Content-Type: application/octet-stream" in answer.value["message"]
+    response = await mara.post("/api/publish", data=b"\xff" * size, headers=form)
+    assert response.status in (400, 413)
+    assert "Content-Type: application/octet-stream" in response.value["message"]

@@ -49,8 +49,8 @@ async def test_a_publish_emails_the_owners_in_text_and_html(hub: TestHub, mailbo
     await hub.hub.sender.send_due()
     mailbox.messages.clear()
 
-    answer = await mara.publish(tarball("acorn", "1.0.0", {"src/a.erl": b"-module(a).\n"}))
-    assert answer.status == 201
+    response = await mara.publish(tarball("acorn", "1.0.0", {"src/a.erl": b"-module(a).\n"}))
+    assert response.status == 201
     await hub.hub.sender.send_due()
 
     (message,) = mailbox.messages

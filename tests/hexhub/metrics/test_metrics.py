@@ -24,10 +24,10 @@ NAME = re.compile(r"\b(?:hexhub|process)_[a-z_]+\b")
 
 
 async def scraped(hub: TestHub) -> str:
-    answer = await hub.nobody.get("/metrics")
-    assert answer.status == 200
-    assert answer.headers["Content-Type"].startswith("text/plain; version=0.0.4")
-    return answer.body.decode()
+    response = await hub.nobody.get("/metrics")
+    assert response.status == 200
+    assert response.headers["Content-Type"].startswith("text/plain; version=0.0.4")
+    return response.body.decode()
 
 
 def value(text: str, name: str) -> float:
@@ -78,10 +78,10 @@ async def test_the_page_names_every_metric_with_its_type(tmp_path: Path) -> None
 async def test_a_304_is_cached_without_a_prior_full_response(hub: TestHub) -> None:
     await (await hub.user("mara")).publish(package("decimal"))
     head = await hub.nobody.request("HEAD", "/packages/decimal")
-    asked = {"If-None-Match": head.headers["ETag"]}
+    headers = {"If-None-Match": head.headers["ETag"]}
     async with ClientSession() as session:
         for _ in range(3):
-            async with session.get(f"{hub.url}/packages/decimal", headers=asked) as got:
+            async with session.get(f"{hub.url}/packages/decimal", headers=headers) as got:
                 assert got.status == 304
     assert value(await scraped(hub), "hexhub_http_hot_answers_total") == 2
 
@@ -154,8 +154,8 @@ async def test_only_administrators_see_metrics_of_private_packages(tmp_path: Pat
         administrator = await hub.user("chief", admin=True, permissions=("api:read",))
         seen = {}
         for person in (hub.nobody, mara, await hub.key("chief", "repositories"), administrator):
-            answer = await person.get("/metrics")
-            text = answer.body.decode()
+            response = await person.get("/metrics")
+            text = response.body.decode()
             seen[person] = (value(text, "hexhub_releases"), f'route="{PRIVATE}"' in text)
             if person is not administrator:
                 assert f'hexhub_storage_bytes{{class="own"}} {float(len(body))}' in text

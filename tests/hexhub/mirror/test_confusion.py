@@ -21,12 +21,12 @@ async def _allow(pair: Pair, repository: str, name: str, wins: str = "own") -> N
     await hub.store.transact(upstream_names.allow, OPERATOR, repository, name, wins, hub.now())
 
 
-async def _reserve(pair: Pair, pattern: str) -> None:
+async def reserve_name(pair: Pair, pattern: str) -> None:
     hub = pair.hub.hub
     await hub.store.transact(upstream_names.reserve, OPERATOR, pattern, hub.now())
 
 
-def _asked_for(pair: Pair, name: str) -> list[str]:
+def _upstream_requests(pair: Pair, name: str) -> list[str]:
     return [path for path in pair.between.requests if name in path]
 
 
@@ -46,7 +46,7 @@ async def test_publishing_a_new_name_does_not_disclose_it_upstream(
     pair: Pair,
 ) -> None:
     assert (await pair.mara.publish(package("mine"))).status == 201
-    assert _asked_for(pair, "mine") == []
+    assert _upstream_requests(pair, "mine") == []
 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
@@ -58,12 +58,12 @@ async def test_a_private_name_is_never_requested_upstream_and_looks_unknown(
     await pair.publish("vault", "99.0.0")  # an attacker, later, upstream
     unknown = await pair.get(f"{base}/packages/nothing_at_all")
     for path in ("packages/vault", "tarballs/vault-99.0.0.tar", "docs/vault-99.0.0.tar.gz"):
-        answer = await pair.get(f"{base}/{path}")
-        assert (answer.status, answer.body) == (unknown.status, unknown.body)
-        assert "X-Hex-Message" not in answer.headers
+        response = await pair.get(f"{base}/{path}")
+        assert (response.status, response.body) == (unknown.status, unknown.body)
+        assert "X-Hex-Message" not in response.headers
     api = await pair.get("/api/packages/vault")
     assert api.status == 404
-    assert _asked_for(pair, "vault") == []
+    assert _upstream_requests(pair, "vault") == []
 
 
 async def test_the_merged_repository_omits_upstream_namesakes_of_private_packages(
@@ -84,12 +84,12 @@ async def test_a_hosted_public_package_shadows_a_later_upstream_namesake(pair: P
     found = wire.decode_package(await read(pair, "/repo/packages/mine"))
     assert [release.version for release in found.releases] == ["1.0.0"]
     assert (await pair.get("/repo/tarballs/mine-99.0.0.tar")).status == 404
-    assert _asked_for(pair, "mine") == []
+    assert _upstream_requests(pair, "mine") == []
 
 
 @pytest.mark.parametrize("name", ["acme_core", "ACME_core", "Acme_Core"])
 async def test_a_reserved_name_is_never_requested_upstream(pair: Pair, name: str) -> None:
-    await _reserve(pair, "acme_*")
+    await reserve_name(pair, "acme_*")
     assert (await pair.get(f"/packages/{name}")).status == 404
     assert (await pair.get(f"/repo/tarballs/{name}-1.0.0.tar")).status == 404
     assert pair.between.total == 0
@@ -177,7 +177,7 @@ async def test_the_dependency_check_includes_upstream_packages(
         }
         pair.between.fault = "503"
         pair.hub.clock.ahead = timedelta(days=1)
-        assert _asked_for(pair, "nothing_at_all") == []
+        assert _upstream_requests(pair, "nothing_at_all") == []
 
 
 async def test_a_hub_without_an_upstream_checks_no_names(

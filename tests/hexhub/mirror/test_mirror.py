@@ -25,18 +25,18 @@ async def test_registry_and_tarballs_of_the_upstream_are_passed_on_unchanged(pai
         theirs = await pair.upstream.nobody.get(path)
         ours = await pair.get(path)
         assert (ours.status, ours.body) == (200, theirs.body)
-    answer = await pair.get(TARBALL)
-    assert (answer.status, answer.body) == (200, body)
-    assert answer.headers["ETag"]
+    response = await pair.get(TARBALL)
+    assert (response.status, response.body) == (200, body)
+    assert response.headers["ETag"]
 
 
 async def test_a_cache_hit_sends_no_upstream_request(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     first = [await pair.get(path) for path in ("/packages/pine", TARBALL)]
-    asked = pair.between.total
+    request_count = pair.between.total
     second = [await pair.get(path) for path in ("/packages/pine", TARBALL)]
     assert [each.headers["X-Cache"] for each in first + second] == ["MISS", "MISS", "HIT", "HIT"]
-    assert pair.between.total == asked
+    assert pair.between.total == request_count
 
 
 async def test_client_credentials_are_not_sent_upstream(pair: Pair) -> None:
@@ -56,11 +56,11 @@ async def test_an_outage_serves_stale_files_with_an_age_header(
     await pair.get(TARBALL)
     pair.between.fault = "reset"
     pair.hub.clock.ahead = timedelta(days=30)
-    answer = await pair.get("/packages/pine")
-    assert (answer.status, answer.headers["X-Cache"]) == (200, "STALE")
-    assert int(answer.headers["Age"]) >= 30 * 86_400
-    assert answer.headers["Warning"].startswith("111")
-    assert "must-revalidate" in answer.headers["Cache-Control"]
+    response = await pair.get("/packages/pine")
+    assert (response.status, response.headers["X-Cache"]) == (200, "STALE")
+    assert int(response.headers["Age"]) >= 30 * 86_400
+    assert response.headers["Warning"].startswith("111")
+    assert "must-revalidate" in response.headers["Cache-Control"]
     assert (await pair.get(TARBALL)).body == body
 
 
@@ -89,8 +89,8 @@ async def test_an_old_entry_is_revalidated_before_it_is_served(
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     pair.hub.clock.ahead = timedelta(hours=1)
-    answer = await pair.get("/packages/pine")
-    assert (answer.headers["X-Cache"], answer.headers["Age"]) == ("REVALIDATED", "0")
+    response = await pair.get("/packages/pine")
+    assert (response.headers["X-Cache"], response.headers["Age"]) == ("REVALIDATED", "0")
     assert pair.between.statuses[-1] == ("/packages/pine", 304)
 
 
@@ -233,8 +233,8 @@ async def test_a_registry_that_was_rolled_back_is_refused(pair: Pair) -> None:
     good = await pair.get("/packages/pine")
     pair.between.replayed["/packages/pine"] = old.body
     pair.hub.clock.ahead = timedelta(days=4)
-    answer = await pair.get("/packages/pine")
-    assert (answer.body, answer.headers["X-Cache"]) == (good.body, "STALE")
+    response = await pair.get("/packages/pine")
+    assert (response.body, response.headers["X-Cache"]) == (good.body, "STALE")
 
 
 async def test_a_release_that_was_reverted_in_time_disappears(pair: Pair) -> None:
@@ -244,9 +244,9 @@ async def test_a_release_that_was_reverted_in_time_disappears(pair: Pair) -> Non
     reverted = await pair.author.delete("/api/packages/pine/releases/1.1.0")
     assert reverted.status == 204
     pair.hub.clock.ahead = timedelta(minutes=5)
-    answer = await pair.get("/packages/pine")
-    assert answer.body == (await pair.upstream.nobody.get("/packages/pine")).body
-    assert answer.headers["X-Cache"] == "REVALIDATED"
+    response = await pair.get("/packages/pine")
+    assert response.body == (await pair.upstream.nobody.get("/packages/pine")).body
+    assert response.headers["X-Cache"] == "REVALIDATED"
 
 
 async def test_a_signed_entry_for_another_package_is_rejected(pair: Pair) -> None:
@@ -330,9 +330,9 @@ async def test_not_found_is_cached_for_30_seconds(pair: Pair) -> None:
 
 async def test_an_unreachable_upstream_is_503_instead_of_404(pair: Pair) -> None:
     pair.between.fault = "503"
-    answer = await pair.get("/packages/pine")
-    assert answer.status == 503
-    assert int(answer.headers["Retry-After"]) >= 1
+    response = await pair.get("/packages/pine")
+    assert response.status == 503
+    assert int(response.headers["Retry-After"]) >= 1
 
 
 async def test_the_circuit_opens_during_an_outage_and_closes_after_it(pair: Pair) -> None:
@@ -340,9 +340,9 @@ async def test_the_circuit_opens_during_an_outage_and_closes_after_it(pair: Pair
     pair.between.fault = "503"
     for number in range(10):
         assert (await pair.get(f"/packages/p{number}")).status == 503
-    asked = pair.between.total
+    request_count = pair.between.total
     assert (await pair.get("/packages/pine")).status == 503
-    assert pair.between.total == asked
+    assert pair.between.total == request_count
     pair.between.fault = None
     pair.hub.clock.ahead = timedelta(minutes=2)
     assert (await pair.get("/packages/pine")).status == 200
@@ -356,9 +356,9 @@ async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
         pair.hub.clock.ahead = timedelta(minutes=minute)
         paths = [f"/tarballs/p{number}-1.0.0.tar" for number in range(20)]
         answers = await asyncio.gather(*(pair.get(path) for path in paths))
-        assert {answer.status for answer in answers} == {503}
+        assert {response.status for response in answers} == {503}
         assert mirrored.under_way == 0
-        assert any("Retry-After" in answer.headers for answer in answers) == (minute == 0)
+        assert any("Retry-After" in response.headers for response in answers) == (minute == 0)
     probes = pair.between.requests["/public_key"]
     assert probes <= 2  # aiohttp repeats a request once after a reset
     assert pair.between.total - probes < 60
@@ -377,8 +377,8 @@ async def test_erlang_clients_get_no_retry_after_in_a_long_outage(pair: Pair) ->
 async def test_the_retry_after_of_the_upstream_is_honored(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault, pair.between.retry_after = "429", "120"
-    answer = await pair.get("/packages/pine", **{"User-Agent": "curl/8"})
-    assert (answer.status, answer.headers["Retry-After"]) == (503, "120")
+    response = await pair.get("/packages/pine", **{"User-Agent": "curl/8"})
+    assert (response.status, response.headers["Retry-After"]) == (503, "120")
     pair.between.fault = None
     pair.hub.clock.ahead = timedelta(seconds=60)
     assert (await pair.get("/packages/pine")).status == 503

@@ -51,13 +51,13 @@ async def test_an_invalid_docs_archive_is_502(pair: Pair) -> None:
 async def test_client_builds_are_cached_and_served_during_an_outage(pair: Pair, base: str) -> None:
     _installs(pair)
     for path, body in list(pair.between.replayed.items()):
-        answer = await pair.get(base + path)
-        assert (answer.status, answer.body) == (200, body)
+        response = await pair.get(base + path)
+        assert (response.status, response.body) == (200, body)
     pair.between.fault = "reset"
     pair.hub.clock.ahead = timedelta(days=90)
     for path, body in pair.between.replayed.items():
-        answer = await pair.get(base + path)
-        assert (answer.status, answer.body) == (200, body)
+        response = await pair.get(base + path)
+        assert (response.status, response.body) == (200, body)
 
 
 async def test_new_build_list_needs_no_signature(pair: Pair) -> None:
@@ -106,9 +106,9 @@ async def test_offline_mode_sends_no_upstream_request(
     async with mirroring(tmp_path, upstream_keys, offline="true") as pair:
         await pair.publish("pine", "1.0.0")
         for path in ("/names", "/packages/pine", "/tarballs/pine-1.0.0.tar", "/installs/hex.csv"):
-            answer = await pair.get(path)
-            assert answer.status == 503
-            assert b"OFFLINE" in answer.body
+            response = await pair.get(path)
+            assert response.status == 503
+            assert b"OFFLINE" in response.body
         assert (await pair.get("/repo/names")).status == 200
         assert pair.between.total == 0
 
@@ -195,8 +195,8 @@ async def test_a_closed_hub_requires_credentials_for_the_mirror(
 
 async def test_an_empty_build_list_never_replaces_a_populated_one(pair: Pair) -> None:
     """A hub without an upstream answers so, and `mix deps.get` takes it as no news."""
-    answer = await pair.get("/installs/hex-1.x.csv")
-    assert (answer.status, answer.body) == (200, b"")
+    response = await pair.get("/installs/hex-1.x.csv")
+    assert (response.status, response.body) == (200, b"")
     assert pair.between.requests["/installs/hex-1.x.csv"] == 1
     assert (await pair.get("/installs/1.14.0/hex-2.1.1.ez")).status == 404
     _installs(pair)

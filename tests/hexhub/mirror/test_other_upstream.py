@@ -22,7 +22,7 @@ async def closed(tmp_path: Path) -> AsyncIterator[tuple[TestHub, Faults, str]]:
     """A hub that serves nothing without a key, what stands before it, and a key for it."""
     async with (
         hubs.running(tmp_path / "closed", anonymous_read="false") as upstream,
-        faults.between(upstream.url) as between,
+        faults.fault_proxy(upstream.url) as between,
     ):
         author = await upstream.user("author")
         assert (await author.publish(package("pine"))).status == 201
@@ -42,8 +42,8 @@ async def test_a_closed_hub_is_mirrored_with_its_url_public_key_and_api_key(
     async with operated(tmp_path / "first", upstream_enabled="true", **settings) as node:
         shown = await node("mirror", "key", **environ)
         assert upstream.hub.keys.fingerprint in shown.out
-        wrong = await node("mirror", "key", "SHA256:abc", **environ)
-        assert (wrong.code, "not SHA256:abc" in wrong.err) == (7, True)
+        rejected = await node("mirror", "key", "SHA256:abc", **environ)
+        assert (rejected.code, "not SHA256:abc" in rejected.err) == (7, True)
         done = await node("mirror", "key", upstream.hub.keys.fingerprint, **environ)
     pem = tmp_path / "first/data/upstream.pem"
     assert f"set UPSTREAM_PUBLIC_KEY_FILE={pem} " in done.out

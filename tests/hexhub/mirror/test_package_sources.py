@@ -19,7 +19,7 @@ from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.repositories.test_merged import read
-from tests.hexhub.sites.api.test_approvals import admin, approver, ask
+from tests.hexhub.sites.api.test_approvals import admin, approver, require_approvals
 from tests.hexhub.sites.mcp.test_read_docs import call_tool
 from tests.support.locks import mix_lock
 
@@ -246,7 +246,7 @@ async def test_an_unchecked_package_never_yields_to_a_later_one(pair):
 
 async def test_a_staged_package_never_yields_to_one_that_appeared_before_its_approval(pair):
     await reach(pair, (outage_begins,))
-    await ask(pair.hub, 1)
+    await require_approvals(pair.hub, 1)
     assert (await pair.mara.publish(package("pine", "9.0.0"), repository="acme")).status == 201
     for step in (names_are_checked, upstream_publishes, names_are_checked):
         await step(pair)

@@ -61,7 +61,7 @@ async def both(tmp_path, upstream_keys):
     """The vendor is the organization `acme` on the same upstream hub."""
     async with (
         hubs.running(tmp_path / "upstream", signing_key_file=str(upstream_keys[0])) as upstream,
-        faults.between(upstream.url) as between,
+        faults.fault_proxy(upstream.url) as between,
         operated(
             tmp_path / "hub",
             **mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"},

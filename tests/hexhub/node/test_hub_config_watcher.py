@@ -63,7 +63,7 @@ async def test_an_invalid_watched_file_is_reported_and_changes_nothing(
 ) -> None:
     of = hub.hub.config_file
     assert of.level == "ok"
-    for text, said in (
+    for text, message in (
         ("", "is empty"),
         ("rulez: []", "unknown key rulez"),
         ("rules: [forbid x]", "must be allow"),
@@ -71,7 +71,7 @@ async def test_an_invalid_watched_file_is_reported_and_changes_nothing(
     ):
         write(file, text)
         await poll(hub)
-        assert said in of.state
+        assert message in of.state
         assert (rules(hub), of.level) == (["deny oak"], "bad")
 
 

@@ -19,10 +19,10 @@ async def test_scim_does_not_report_an_existing_user_as_deleted(tmp_path):
         await hub.store.transact(scim_token.replace, OPERATOR, hub.secret_hash(TOKEN), hub.now())
         path = f"/Users/{await Directory(trio[0], None).add('nils', 'subject')}"
         lacking = Directory(trio[2], None)
-        refused = await lacking.ask("DELETE", path)
+        refused = await lacking.send_request("DELETE", path)
         assert (refused.status, b"HEXHUB_OIDC_ISSUER" in refused.body) == (503, True)
         await configure(trio, {}, {}, {})
-        assert (await lacking.ask("DELETE", path)).status == 404
+        assert (await lacking.send_request("DELETE", path)).status == 404
 
 
 async def test_sso_move_is_refused_while_the_group_is_disputed(tmp_path):

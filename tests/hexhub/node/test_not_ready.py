@@ -20,7 +20,7 @@ from hexhub.schema import schema
 from tests.support.polling import eventually
 
 
-async def _ask(
+async def _request(
     folder: Path, method: str, path: str, about: NodeSettings | None = None, insider: bool = False
 ) -> tuple[int, Any, Any]:
     node = await Node.open(about or NodeSettings(name="n", directory=folder), schema)
@@ -30,9 +30,9 @@ async def _ask(
     try:
         await TCPSite(runner, "127.0.0.1", 0).start()
         url = f"http://127.0.0.1:{runner.addresses[0][1]}{path}"
-        async with ClientSession() as session, session.request(method, url) as answer:
-            body = await answer.json() if await answer.read() else None
-            return answer.status, answer.headers.get("Retry-After"), body
+        async with ClientSession() as session, session.request(method, url) as response:
+            body = await response.json() if await response.read() else None
+            return response.status, response.headers.get("Retry-After"), body
     finally:
         await runner.cleanup()
         await node.close()
@@ -40,7 +40,7 @@ async def _ask(
 
 @pytest.mark.parametrize("path", ["/status", "/health/live", "//health/live/"])
 async def test_an_unready_node_passes_the_liveness_check(tmp_path: Path, path: str) -> None:
-    assert (await _ask(tmp_path, "GET", path))[0] == 200
+    assert (await _request(tmp_path, "GET", path))[0] == 200
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ async def test_an_unready_node_passes_the_liveness_check(tmp_path: Path, path: s
 async def test_an_unready_node_returns_503_with_retry_after(
     tmp_path: Path, method: str, path: str
 ) -> None:
-    status, retry_after, body = await _ask(tmp_path, method, path)
+    status, retry_after, body = await _request(tmp_path, method, path)
     assert (status, retry_after) == (503, "2")
     assert "not part of a cluster yet" in body["message"]
 
@@ -84,7 +84,7 @@ async def test_a_forming_node_reports_how_many_peers_it_awaits(
         clustering=True,
         expect=3,
     )
-    status, _, body = await _ask(tmp_path, "GET", "/names", about)
+    status, _, body = await _request(tmp_path, "GET", "/names", about)
     assert status == 503
     assert body["message"].endswith(
         "; waiting for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
@@ -92,14 +92,14 @@ async def test_a_forming_node_reports_how_many_peers_it_awaits(
 
 
 async def test_an_unready_node_reports_its_public_cluster_status(tmp_path: Path) -> None:
-    status, _, body = await _ask(tmp_path, "GET", "/api/cluster/status")
+    status, _, body = await _request(tmp_path, "GET", "/api/cluster/status")
     assert status == 503
     assert body["node"] == "n"
     assert "disk_free" not in body
 
 
 async def test_a_manual_join_reports_that_the_node_joins_automatically(tmp_path: Path) -> None:
-    status, _, body = await _ask(tmp_path, "POST", "/cluster/join", insider=True)
+    status, _, body = await _request(tmp_path, "POST", "/cluster/join", insider=True)
     assert status == 503
     assert body["message"].startswith("this node joins its cluster automatically")
 

@@ -156,8 +156,8 @@ def test_a_single_node_skips_an_occupied_cluster_port(tmp_path: Path, taken: int
     config = _config(tmp_path, PORT=str(taken - 1000))
     assert config.cluster_port == taken
     assert with_free_cluster_port(config).cluster_port > taken
-    for told in ({"CLUSTER_PORT": str(taken)}, {"CLUSTERING_ENABLED": "true"}):
-        config = _config(tmp_path, PORT=str(taken - 1000), **told)
+    for overrides in ({"CLUSTER_PORT": str(taken)}, {"CLUSTERING_ENABLED": "true"}):
+        config = _config(tmp_path, PORT=str(taken - 1000), **overrides)
         assert with_free_cluster_port(config) is config
 
 

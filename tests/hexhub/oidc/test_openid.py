@@ -57,7 +57,7 @@ async def test_one_audience_of_several_is_enough(issuer, verifier):
 
 
 @pytest.mark.parametrize(
-    ("claims", "said"),
+    ("claims", "message"),
     [
         ({"aud": "https://other.example.org"}, "not for"),
         ({"iss": "https://elsewhere.example.org"}, "another issuer"),
@@ -68,8 +68,8 @@ async def test_one_audience_of_several_is_enough(issuer, verifier):
         ({"nbf": 4_000_000_000}, "not valid yet"),
     ],
 )
-async def test_a_token_with_invalid_claims_is_rejected(issuer, verifier, claims, said):
-    with pytest.raises(BadToken, match=said):
+async def test_a_token_with_invalid_claims_is_rejected(issuer, verifier, claims, message):
+    with pytest.raises(BadToken, match=message):
         await verifier.verify(issuer.sign(HUB, **claims), HUB)
 
 

@@ -1,6 +1,6 @@
 """The permission that each route under `/api/admin` requires."""
 
-from tests.hexhub.permission_matrix.routes import ask, no_one
+from tests.hexhub.permission_matrix.routes import expect, no_one
 
 READ = (
     "GET /accepted-advisories/{organization}",
@@ -234,7 +234,7 @@ def holds(*grants):
 # The invalid flag is rejected after authorization, so that no request changes anything.
 INVALID = {"query": "?dry_run=invalid"}
 ADMIN = (
-    dict.fromkeys(READ, ask(holds("admin", "admin:read"), **INVALID))
-    | dict.fromkeys(WRITE, ask(holds("admin"), **INVALID))
-    | dict.fromkeys(LOCAL, ask(no_one))
+    dict.fromkeys(READ, expect(holds("admin", "admin:read"), **INVALID))
+    | dict.fromkeys(WRITE, expect(holds("admin"), **INVALID))
+    | dict.fromkeys(LOCAL, expect(no_one))
 )

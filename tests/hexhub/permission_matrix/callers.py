@@ -72,7 +72,7 @@ class Caller:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     status: int
     location: str
     cookies: str
@@ -87,7 +87,7 @@ class Site:
         self._session, self._urls, self._data_dir = session, urls, data_dir
         self._asked = 0
 
-    async def ask(
+    async def send_request(
         self,
         method: str,
         path: str,
@@ -95,7 +95,7 @@ class Site:
         *,
         data: bytes | None = None,
         value: object = None,
-    ) -> Answer:
+    ) -> Response:
         """A request to the next node; `value` is sent as JSON."""
         sent = {"User-Agent": "matrix", "Accept": "application/json", **headers}
         if value is not None:
@@ -106,30 +106,30 @@ class Site:
         url = self._urls[self._asked % len(self._urls)]
         async with self._session.request(
             method, url + path, data=data, headers=sent, allow_redirects=False
-        ) as answer:
+        ) as response:
             # The streams of the administration have no end.
-            endless = answer.headers.get("Content-Type", "").startswith("text/event-stream")
-            body = b"" if endless else await answer.read()
+            endless = response.headers.get("Content-Type", "").startswith("text/event-stream")
+            body = b"" if endless else await response.read()
             if endless:
-                answer.close()
-            cookies = "; ".join(f"{name}={each.value}" for name, each in answer.cookies.items())
-            return Answer(
-                answer.status,
-                answer.headers.get("Location", ""),
+                response.close()
+            cookies = "; ".join(f"{name}={each.value}" for name, each in response.cookies.items())
+            return Response(
+                response.status,
+                response.headers.get("Location", ""),
                 cookies,
                 body,
-                str(answer.headers),
+                str(response.headers),
             )
 
     def stay_on_node(self) -> None:
         """Send the next request to the same node as the last one."""
         self._asked -= 1
 
-    async def send(self, path: str, caller: Caller, fields: Mapping[str, str]) -> Answer:
+    async def send(self, path: str, caller: Caller, fields: Mapping[str, str]) -> Response:
         """A form, as the browser of this caller sends it."""
         headers = {**caller.headers, "Content-Type": "application/x-www-form-urlencoded"}
         data = urlencode({"csrf": caller.csrf, **fields}).encode()
-        return await self.ask("POST", path, headers, data=data)
+        return await self.send_request("POST", path, headers, data=data)
 
     async def operator(self, method: str, path: str, **body: object) -> Any:
         """What the operator's command of this path would do."""
@@ -162,10 +162,10 @@ class World:
             }
             for domain, _, resource in (each.partition(":") for each in permissions)
         ]
-        made = await self.site.operator(
+        created = await self.site.operator(
             "POST", "/keys", name=name, permissions=wanted, **whose, **more
         )
-        return str(made["secret"])
+        return str(created["secret"])
 
     async def build(self) -> None:
         """People, the organization, the packages; then every caller."""
@@ -203,9 +203,9 @@ class World:
 
     async def boss(
         self, method: str, path: str, value: object = None, data: bytes | None = None
-    ) -> Answer:
+    ) -> Response:
         """Ask as boss, to set things up again."""
-        return await self.site.ask(method, path, self._boss, value=value, data=data)
+        return await self.site.send_request(method, path, self._boss, value=value, data=data)
 
     async def publish(self, name: str, version: str = "1.1.0") -> None:
         """Publish a release with its documentation, again if it is there."""
@@ -269,7 +269,7 @@ class World:
             self.callers[-1], headers={"Authorization": f"Basic {credentials}"}
         )
         revoked = await self.key("boss", *ALL, name="revoked")
-        await self.site.ask("DELETE", "/api/keys/revoked", self._boss)
+        await self.site.send_request("DELETE", "/api/keys/revoked", self._boss)
         add("revoked key", revoked, "boss", *ALL, alive=False)
         expired = await self.key("boss", *ALL, name="expired", expires_s=1)
         add("key of the disabled", await self.key("gone", *ALL), "gone", *ALL, alive=False)
@@ -297,14 +297,14 @@ class World:
         token = await self.exchange(await self.key("acme", "fetch:acme/sec"), "repository:acme")
         add("token for named packages", token, "acme", "fetch:acme/sec", token=True)
         ended = await self.exchange(whole, "api repositories")
-        await self.site.ask(
+        await self.site.send_request(
             "POST", "/api/oauth/revoke", {}, value={"token": ended, "client_id": MIX}
         )
         add("revoked token", ended, "boss", *ALL, token=True, alive=False)
 
     async def _jobs(self) -> None:
         """CI jobs of publishers that boss added, and a token for the key of one."""
-        ask, base = self.site.ask, "/api/trusted-publishing"
+        ask, base = self.site.send_request, "/api/trusted-publishing"
         async with issuing() as issuer:
             await self.site.operator("POST", "/issuers", name="ci", url=issuer.url, kind="github")
             for repository, name, *grants in (
@@ -318,9 +318,9 @@ class World:
                 audience = json.loads((await ask("GET", f"{base}/audience", {})).body)["audience"]
                 self.site.stay_on_node()
                 jwt = issuer.sign(audience, repository_id="1", repository_owner_id="2", **claims)
-                answer = await ask("POST", f"{base}/token", {}, value={"jwt": jwt})
-                assert answer.status == 200, answer
-                secret = json.loads(answer.body)["token"]
+                response = await ask("POST", f"{base}/token", {}, value={"jwt": jwt})
+                assert response.status == 200, response
+                secret = json.loads(response.body)["token"]
                 headers = {"Authorization": secret}
                 self.callers.append(
                     Caller(f"job of {name}", headers, grants=frozenset(grants), job=True)
@@ -341,7 +341,7 @@ class World:
         async def oauth(step: str, **value: str) -> Any:
             value["client_id"] = MIX
             return json.loads(
-                (await self.site.ask("POST", f"/api/oauth/{step}", {}, value=value)).body
+                (await self.site.send_request("POST", f"/api/oauth/{step}", {}, value=value)).body
             )
 
         scopes = frozenset({"api:read", "repositories"})
@@ -354,15 +354,15 @@ class World:
         self.callers.append(Caller("signed-in client", headers, "boss", grants=scopes, token=True))
 
     async def exchange(self, secret: str, scope: str) -> str:
-        asked = {
+        requested = {
             "grant_type": "client_credentials",
             "client_id": MIX,
             "client_secret": secret,
             "scope": scope,
         }
-        answer = await self.site.ask("POST", "/api/oauth/token", {}, value=asked)
-        assert answer.status == 200, answer
-        return str(json.loads(answer.body)["access_token"])
+        response = await self.site.send_request("POST", "/api/oauth/token", {}, value=requested)
+        assert response.status == 200, response
+        return str(json.loads(response.body)["access_token"])
 
     async def _browsers(self) -> None:
         self.browsers.append(await self.with_form(Caller("nobody"), "/login"))
@@ -387,8 +387,8 @@ class World:
         """The caller with what its forms carry."""
         headers = {"Accept": "text/html", **caller.headers}
         if "Cookie" not in headers:
-            headers["Cookie"] = (await self.site.ask("GET", path, headers)).cookies
-        page = await self.site.ask("GET", path, headers)
+            headers["Cookie"] = (await self.site.send_request("GET", path, headers)).cookies
+        page = await self.site.send_request("GET", path, headers)
         found = CSRF.search(page.body.decode())
         assert found is not None, page
         return replace(caller, headers=headers, csrf=found[1])

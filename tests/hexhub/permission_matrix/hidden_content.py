@@ -65,7 +65,7 @@ async def _plant_package(world, repository, name, mark):
         "pages": {f"{mark}link": "https://example.org"},
     }
     await _succeed(
-        world.site.ask(
+        world.site.send_request(
             "POST", f"{api}/publish", job.headers, data=tarball(name, VERSION, files, **about)
         )
     )

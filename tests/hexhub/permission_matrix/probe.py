@@ -13,7 +13,7 @@ from hexhub.node import app
 from tests.hexhub.permission_matrix.hidden_content import markers_in, may_know
 from tests.hexhub.permission_matrix.requests import (
     all_requests,
-    is_let_in,
+    is_authorized,
     send_request,
     with_input,
 )
@@ -40,28 +40,32 @@ def named(callers, names):
     return [by_name[name] for name in names]
 
 
-def callers_of(world, asked):
+def callers_of(world, requested):
     clients, browsers = named(world.callers, CLIENTS), named(world.browsers, BROWSERS)
-    if asked.site == "pages":
+    if requested.site == "pages":
         return browsers
-    return [*clients, *world.outsiders, *(browsers if asked.site == "docs" else ())]
+    return [*clients, *world.outsiders, *(browsers if requested.site == "docs" else ())]
 
 
-def control_of(world, asked):
-    callers = world.browsers if asked.site == "pages" else world.callers
+def control_of(world, requested):
+    callers = world.browsers if requested.site == "pages" else world.callers
     able = (each for each in callers if each.alive and each.person in ("boss", "operator"))
-    return next(filter(asked.expected.who, able), None)
+    return next(filter(requested.expected.who, able), None)
 
 
-async def read(world, asked, caller):
+async def read(world, requested, caller):
     """Follow redirects within the hub. Returns the last response, and the markers in all."""
-    response, found, hub_url = await send_request(world, asked, caller), set(), world.hub.hub.url
+    response, found, hub_url = (
+        await send_request(world, requested, caller),
+        set(),
+        world.hub.hub.url,
+    )
     while True:
         found |= markers_in(response.body + response.headers.encode())
         target = response.location.removeprefix(hub_url)
         if not target.startswith("/") or target.startswith("/login"):
             return response, found
-        response = await world.site.ask("GET", target, caller.headers)
+        response = await world.site.send_request("GET", target, caller.headers)
 
 
 def set_read_mode(world, mode):
@@ -84,15 +88,15 @@ class Probe:
 
     async def send(self, method, url, body=None, *, by=None, status=None, who=None):
         """Return the control's response, which must be a success or have `status`."""
-        asked = await self.refuse(method, url, body, who)
-        control = by or control_of(self.world, asked) or self._anonymous(asked)
-        response = await send_request(self.world, asked, control)
+        requested = await self.refuse(method, url, body, who)
+        control = by or control_of(self.world, requested) or self._anonymous(requested)
+        response = await send_request(self.world, requested, control)
         is_success = response.status < 400 and not NEEDS_SIGN_IN.match(response.location)
         if not (response.status == status if status else is_success):
             self.problems.append(f"{method} {url}: the control got {_describe(response)}")
         if control.person not in PRIVILEGED:
             found = markers_in(response.body + response.headers.encode())
-            self._check_markers(asked, control, "true", found)
+            self._check_markers(requested, control, "true", found)
         return response
 
     get = partialmethod(send, "GET")
@@ -112,16 +116,18 @@ class Probe:
         valid = replace(with_input(listed, data=data, value=value, fields=value or {}), url=url)
         # A link or token in the request is the credential, so the other callers must not get it.
         has_own_proof = listed.expected.who is no_one and listed.site != "admin"
-        asked = listed if has_own_proof else valid
-        callers = self._unauthorized(asked)
+        requested = listed if has_own_proof else valid
+        callers = self._unauthorized(requested)
         for mode in BY_SETTING:
             set_read_mode(self.world, mode)
-            results = await asyncio.gather(*(read(self.world, asked, each) for each in callers))
+            results = await asyncio.gather(*(read(self.world, requested, each) for each in callers))
             for caller, (response, found) in zip(callers, results, strict=True):
-                self._check_markers(asked, caller, mode, found)
+                self._check_markers(requested, caller, mode, found)
                 is_guarded = method != "GET" and not has_own_proof
-                if is_guarded and is_let_in(asked, response, wanted=False):
-                    self.problems.append(f"{asked}: {caller.name} got {response.status} ({mode})")
+                if is_guarded and is_authorized(requested, response, wanted=False):
+                    self.problems.append(
+                        f"{requested}: {caller.name} got {response.status} ({mode})"
+                    )
         set_read_mode(self.world, "true")
         self.covered.add(str(valid))
         return valid
@@ -134,23 +140,23 @@ class Probe:
         route, _ = self._router.find(request, method, segments(url))
         return route.pattern
 
-    def _anonymous(self, asked):
-        return (self.world.browsers if asked.site == "pages" else self.world.callers)[0]
+    def _anonymous(self, requested):
+        return (self.world.browsers if requested.site == "pages" else self.world.callers)[0]
 
-    def _unauthorized(self, asked):
-        callers = callers_of(self.world, asked)
-        if asked.method == "GET":
+    def _unauthorized(self, requested):
+        callers = callers_of(self.world, requested)
+        if requested.method == "GET":
             return callers
         # The matrix has no rules for the outsiders' credentials.
         return [
             each
             for each in callers
-            if each not in self.world.outsiders and not asked.expected.who(each)
+            if each not in self.world.outsiders and not requested.expected.who(each)
         ]
 
-    def _check_markers(self, asked, caller, mode, found):
+    def _check_markers(self, requested, caller, mode, found):
         if leaked := [each for each in found if not may_know(caller, mode, each)]:
-            self.problems.append(f"{asked}: {caller.name} saw {leaked} ({mode})")
+            self.problems.append(f"{requested}: {caller.name} saw {leaked} ({mode})")
 
 
 def _describe(response):

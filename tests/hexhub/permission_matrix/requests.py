@@ -15,8 +15,8 @@ from hexhub.http.routes import Route
 from hexhub.node import app
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.permission_matrix import admin_routes, routes
-from tests.hexhub.permission_matrix.callers import Answer, Caller, Site, World
-from tests.hexhub.permission_matrix.routes import Ask
+from tests.hexhub.permission_matrix.callers import Caller, Response, Site, World
+from tests.hexhub.permission_matrix.routes import Expectation
 
 VALUES = {
     "version": "1.1.0",
@@ -32,13 +32,13 @@ LIMITS = "false"
 
 
 @dataclass(frozen=True)
-class Asked:
+class MatrixRequest:
     """A request of the matrix; `again`: the same route at its other address."""
 
     method: str
     pattern: str
     site: str
-    expected: Ask
+    expected: Expectation
     again: bool
     url: str | None = None
     """Replaces the generated path and query."""
@@ -56,7 +56,7 @@ class Asked:
         return self.url or path + self.expected.query
 
 
-def table_of(route: Route) -> tuple[str, str, Mapping[str, Ask]]:
+def table_of(route: Route) -> tuple[str, str, Mapping[str, Expectation]]:
     """The part of the hub that answers a route, its name there, and what is expected there."""
     module = route.handler.__module__
     if route.allow.operator:
@@ -80,7 +80,7 @@ def _shape(route: Route) -> str:
     return re.sub(r"\{\w+\*?\}", "{}", route.pattern)
 
 
-def _asked() -> Iterator[Asked]:
+def _matrix_requests() -> Iterator[MatrixRequest]:
     """Every route with what is expected of it; KeyError for one of which nothing is."""
     seen = set()
     everything = app.router().routes
@@ -93,14 +93,14 @@ def _asked() -> Iterator[Asked]:
         if again and len(sites[route.method, _shape(route)]) > 1:
             continue  # at the root a page or the registry answers there
         seen.add((site, name))
-        yield Asked(route.method, route.pattern, site, table[name], again)
+        yield MatrixRequest(route.method, route.pattern, site, table[name], again)
         if site == "api" and name in routes.API_AGAIN:
-            yield Asked(route.method, route.pattern, site, routes.API_AGAIN[name], again)
+            yield MatrixRequest(route.method, route.pattern, site, routes.API_AGAIN[name], again)
 
 
-def all_requests() -> list[Asked]:
+def all_requests() -> list[MatrixRequest]:
     """Pages last: wrong passwords are typed there, of which an address has few."""
-    return sorted(_asked(), key=lambda asked: asked.site == "pages")
+    return sorted(_matrix_requests(), key=lambda requested: requested.site == "pages")
 
 
 @asynccontextmanager
@@ -114,34 +114,34 @@ async def in_process(folder: Path, **settings: str) -> AsyncIterator[World]:
         yield world
 
 
-async def send_request(world: World, asked: Asked, caller: Caller) -> Answer:
-    expected = asked.expected
-    if asked.site == "pages" and asked.method == "POST":
-        return await world.site.send(asked.path, caller, expected.fields)
-    value = {} if asked.method != "GET" and expected.value is None else expected.value
+async def send_request(world: World, request: MatrixRequest, caller: Caller) -> Response:
+    expected = request.expected
+    if request.site == "pages" and request.method == "POST":
+        return await world.site.send(request.path, caller, expected.fields)
+    value = {} if request.method != "GET" and expected.value is None else expected.value
     if expected.data is not None:
         value = None
-    return await world.site.ask(
-        asked.method,
-        asked.path,
+    return await world.site.send_request(
+        request.method,
+        request.path,
         {**caller.headers, **expected.headers},
         data=expected.data,
         value=value,
     )
 
 
-def is_let_in(asked: Asked, answer: Answer, *, wanted: bool) -> bool:
+def is_authorized(request: MatrixRequest, response: Response, *, wanted: bool) -> bool:
     """Whether an answer is that of somebody who may call this."""
-    if asked.site == "admin":
-        return answer.status not in (401, 403)
-    if answer.status in (302, 303):
-        return "/login" not in answer.location
-    if answer.status == 404 and not asked.expected.found:
+    if request.site == "admin":
+        return response.status not in (401, 403)
+    if response.status in (302, 303):
+        return "/login" not in response.location
+    if response.status == 404 and not request.expected.found:
         return wanted  # there is nothing for anybody
-    if answer.status == 401 and asked.site == "pages":
+    if response.status == 401 and request.site == "pages":
         return True  # a wrong password, in a form that anybody may send
-    return answer.status not in (401, 403, 404, 405)  # 405: the method is for nobody
+    return response.status not in (401, 403, 404, 405)  # 405: the method is for nobody
 
 
-def with_input(asked, **changes):
-    return replace(asked, expected=replace(asked.expected, **changes))
+def with_input(requested, **changes):
+    return replace(requested, expected=replace(requested.expected, **changes))

@@ -18,7 +18,7 @@ Rule: TypeAlias = Callable[[Caller], bool]
 
 
 @dataclass(frozen=True, kw_only=True)
-class Ask:
+class Expectation:
     """Who is let in, and what is sent.
 
     `found`: whether who is let in gets something; where not, a 404 says nothing of them.
@@ -37,8 +37,8 @@ class Ask:
     tried_by: Rule = lambda caller: True
 
 
-def ask(who: Rule, value: object = None, **more: Any) -> Ask:
-    return Ask(who=who, value=value, **more)
+def expect(who: Rule, value: object = None, **more: Any) -> Expectation:
+    return Expectation(who=who, value=value, **more)
 
 
 # What a credential grants
@@ -120,7 +120,7 @@ def person(caller: Caller) -> bool:
     return account(caller) and caller.person is not None
 
 
-def asks_tools(caller: Caller) -> bool:
+def uses_mcp(caller: Caller) -> bool:
     """Whether the tools for assistants answer: reads of the API, or the permission for them alone."""
     return reads(caller) or (caller.alive and "mcp" in caller.grants)
 
@@ -200,7 +200,7 @@ async def _spare_key_of_acme(world: World, caller: Caller) -> None:
     await world.key("acme", "api:read", name="spare")
 
 
-async def _unmade(world: World, caller: Caller) -> None:
+async def _delete_created_key(world: World, caller: Caller) -> None:
     assert (await world.boss("DELETE", "/api/orgs/acme/keys/made")).status == 200
 
 
@@ -216,7 +216,9 @@ NO_ARCHIVE = b"no archive"
 OF_RELEASE = "/releases/{version}"
 
 
-def _of_packages(name: str, read: Rule, fetch: Rule, publish: Rule, own: Rule) -> dict[str, Ask]:
+def _of_packages(
+    name: str, read: Rule, fetch: Rule, publish: Rule, own: Rule
+) -> dict[str, Expectation]:
     """The routes of one package."""
     again = partial(_published, name)
 
@@ -225,42 +227,42 @@ def _of_packages(name: str, read: Rule, fetch: Rule, publish: Rule, own: Rule) -
         return publish(replace(caller, token=False))
 
     return {
-        "GET ": ask(read),
-        "GET /audit-logs": ask(read),
-        f"GET {OF_RELEASE}": ask(read),
-        f"GET {OF_RELEASE}/docs": ask(read),
-        f"GET {OF_RELEASE}/download": ask(fetch),
-        f"GET {OF_RELEASE}/docs/download": ask(fetch),
-        "GET /owners": ask(read),
-        "GET /owners/{who}": ask(read),
-        "POST /releases": ask(publish, data=NO_ARCHIVE),
-        f"GET {OF_RELEASE}/provenance": ask(read, found=False),
-        f"GET {OF_RELEASE}/staged": ask(polls, found=False),
-        f"GET {OF_RELEASE}/docs/staged": ask(polls, found=False),
-        f"GET {OF_RELEASE}/secrets": ask(publish),
-        f"DELETE {OF_RELEASE}": ask(publish, again=again),
-        f"POST {OF_RELEASE}/retire": ask(publish, {}),
-        f"DELETE {OF_RELEASE}/retire": ask(publish),
-        "POST /retire": ask(publish, {}),
-        f"POST {OF_RELEASE}/docs": ask(publish, data=NO_ARCHIVE),
-        f"DELETE {OF_RELEASE}/docs": ask(publish, again=again),
-        "PUT /owners/{who}": ask(own, {"level": "none"}, path={"who": "reader"}),
-        "DELETE /owners/{who}": ask(own, path={"who": "reader"}),
-        f"POST {OF_RELEASE}/approve": ask(own, {}, found=False),
-        f"POST {OF_RELEASE}/reject": ask(own, {}, found=False),
-        f"POST {OF_RELEASE}/restore": ask(own, {}, found=False),
-        "GET /retention": ask(own),
-        "PUT /retention": ask(own, {"keep": 0}),
-        "DELETE /retention": ask(own, found=False),
-        "GET /publishing": ask(own),
-        "PATCH /publishing": ask(own, {"x": 1}),
-        "GET /publishers": ask(own),
-        "POST /publishers": ask(own, {}),
-        "DELETE /publishers/{id}": ask(own, found=False),
+        "GET ": expect(read),
+        "GET /audit-logs": expect(read),
+        f"GET {OF_RELEASE}": expect(read),
+        f"GET {OF_RELEASE}/docs": expect(read),
+        f"GET {OF_RELEASE}/download": expect(fetch),
+        f"GET {OF_RELEASE}/docs/download": expect(fetch),
+        "GET /owners": expect(read),
+        "GET /owners/{who}": expect(read),
+        "POST /releases": expect(publish, data=NO_ARCHIVE),
+        f"GET {OF_RELEASE}/provenance": expect(read, found=False),
+        f"GET {OF_RELEASE}/staged": expect(polls, found=False),
+        f"GET {OF_RELEASE}/docs/staged": expect(polls, found=False),
+        f"GET {OF_RELEASE}/secrets": expect(publish),
+        f"DELETE {OF_RELEASE}": expect(publish, again=again),
+        f"POST {OF_RELEASE}/retire": expect(publish, {}),
+        f"DELETE {OF_RELEASE}/retire": expect(publish),
+        "POST /retire": expect(publish, {}),
+        f"POST {OF_RELEASE}/docs": expect(publish, data=NO_ARCHIVE),
+        f"DELETE {OF_RELEASE}/docs": expect(publish, again=again),
+        "PUT /owners/{who}": expect(own, {"level": "none"}, path={"who": "reader"}),
+        "DELETE /owners/{who}": expect(own, path={"who": "reader"}),
+        f"POST {OF_RELEASE}/approve": expect(own, {}, found=False),
+        f"POST {OF_RELEASE}/reject": expect(own, {}, found=False),
+        f"POST {OF_RELEASE}/restore": expect(own, {}, found=False),
+        "GET /retention": expect(own),
+        "PUT /retention": expect(own, {"keep": 0}),
+        "DELETE /retention": expect(own, found=False),
+        "GET /publishing": expect(own),
+        "PATCH /publishing": expect(own, {"x": 1}),
+        "GET /publishers": expect(own),
+        "POST /publishers": expect(own, {}),
+        "DELETE /publishers/{id}": expect(own, found=False),
     }
 
 
-def _below(prefix: str, routes: Mapping[str, Ask]) -> dict[str, Ask]:
+def _below(prefix: str, routes: Mapping[str, Expectation]) -> dict[str, Expectation]:
     found = {}
     for route, expected in routes.items():
         method, _, path = route.partition(" ")
@@ -276,120 +278,120 @@ API = (
         _of_packages("sec", member, downloads, publishes_private, owns_private),
     )
     | {
-        "GET /api": ask(anyone),
-        "GET /openapi.yaml": ask(everybody),
-        "GET /schema/hub.json": ask(everybody),
-        "GET /admin/configuration": ask(sets_up),
-        "PUT /admin/configuration": ask(sets_up, data=b"["),
-        "GET /auth": ask(tests_a_key, query="?domain=api&resource=read"),
-        "GET /users/me": ask(person),
-        "GET /users/me/audit-logs": ask(person),
-        "GET /users/{who}": ask(anyone),
-        "GET /users/{who}/test": ask(account),
-        "POST /users": ask(no_one, {"username": "new"}),
-        "POST /users/{who}/reset": ask(anyone, path={"who": "nobody_by_this_name"}),
-        "GET /oidc/audience": ask(anyone),
-        "GET /trusted-publishing/audience": ask(anyone),
-        "POST /trusted-publishing/token": ask(anyone, {}),
-        "DELETE /trusted-publishing/token": ask(
+        "GET /api": expect(anyone),
+        "GET /openapi.yaml": expect(everybody),
+        "GET /schema/hub.json": expect(everybody),
+        "GET /admin/configuration": expect(sets_up),
+        "PUT /admin/configuration": expect(sets_up, data=b"["),
+        "GET /auth": expect(tests_a_key, query="?domain=api&resource=read"),
+        "GET /users/me": expect(person),
+        "GET /users/me/audit-logs": expect(person),
+        "GET /users/{who}": expect(anyone),
+        "GET /users/{who}/test": expect(account),
+        "POST /users": expect(no_one, {"username": "new"}),
+        "POST /users/{who}/reset": expect(anyone, path={"who": "nobody_by_this_name"}),
+        "GET /oidc/audience": expect(anyone),
+        "GET /trusted-publishing/audience": expect(anyone),
+        "POST /trusted-publishing/token": expect(anyone, {}),
+        "DELETE /trusted-publishing/token": expect(
             account_of_any_kind, found=False, tried_by=lambda caller: not caller.job
         ),
-        "POST /short_url": ask(anyone, {}),
-        "POST /oauth/device_authorization": ask(no_one, {}),
-        "POST /oauth/token": ask(anyone, {}),
-        "POST /oauth/revoke": ask(anyone, {}),
-        "POST /oauth/revoke_by_hash": ask(anyone, {}),
-        "GET /packages": ask(reads),
-        "GET /repos": ask(reads),
-        "GET /repos/{repository}": ask(member),
-        "GET /repos/{repository}/packages": ask(member),
-        "GET /repos/{repository}/staged": ask(member),
-        "POST /publish": ask(publishes_public, query="?replace=false", data=package("pub")),
-        "POST /repos/{repository}/publish": ask(
+        "POST /short_url": expect(anyone, {}),
+        "POST /oauth/device_authorization": expect(no_one, {}),
+        "POST /oauth/token": expect(anyone, {}),
+        "POST /oauth/revoke": expect(anyone, {}),
+        "POST /oauth/revoke_by_hash": expect(anyone, {}),
+        "GET /packages": expect(reads),
+        "GET /repos": expect(reads),
+        "GET /repos/{repository}": expect(member),
+        "GET /repos/{repository}/packages": expect(member),
+        "GET /repos/{repository}/staged": expect(member),
+        "POST /publish": expect(publishes_public, query="?replace=false", data=package("pub")),
+        "POST /repos/{repository}/publish": expect(
             publishes_private, query="?replace=false", data=package("sec")
         ),
-        "GET /keys": ask(person),
-        "GET /keys/{key}": ask(person),
+        "GET /keys": expect(person),
+        "GET /keys/{key}": expect(person),
         # Without a mirror, these are keys too. `test_header_relay.py` covers the key lists.
-        "GET /keys/intermediate": ask(person, found=False, headers={"Accept": "*/*"}),
-        "GET /keys/signing": ask(person, found=False, headers={"Accept": "*/*"}),
-        "POST /keys": ask(own_keys, {"name": ""}),
-        "DELETE /keys/{key}": ask(own_keys, again=_spare_key),
-        "DELETE /keys": ask(own_keys, tried_by=lambda caller: not own_keys(caller)),
-        "GET /orgs": ask(reads),
-        "GET /orgs/{organization}": ask(member),
-        "POST /orgs/{organization}": ask(administers, {"seats": "x"}),
-        "GET /orgs/{organization}/audit-logs": ask(member),
-        "GET /orgs/{organization}/members": ask(member),
-        "GET /orgs/{organization}/members/{who}": ask(member),
-        "POST /orgs/{organization}/members": ask(administers, {"name": "unknown"}),
-        "POST /orgs/{organization}/members/{who}": ask(administers, {"role": "king"}),
-        "DELETE /orgs/{organization}/members/{who}": ask(administers, path={"who": "unknown"}),
-        "GET /orgs/{organization}/keys": ask(member),
-        "GET /orgs/{organization}/keys/{key}": ask(member),
-        "POST /orgs/{organization}/keys": ask(manages_keys, KEY),
-        "DELETE /orgs/{organization}/keys/{key}": ask(administers, again=_spare_key_of_acme),
-        "DELETE /orgs/{organization}/keys": ask(
+        "GET /keys/intermediate": expect(person, found=False, headers={"Accept": "*/*"}),
+        "GET /keys/signing": expect(person, found=False, headers={"Accept": "*/*"}),
+        "POST /keys": expect(own_keys, {"name": ""}),
+        "DELETE /keys/{key}": expect(own_keys, again=_spare_key),
+        "DELETE /keys": expect(own_keys, tried_by=lambda caller: not own_keys(caller)),
+        "GET /orgs": expect(reads),
+        "GET /orgs/{organization}": expect(member),
+        "POST /orgs/{organization}": expect(administers, {"seats": "x"}),
+        "GET /orgs/{organization}/audit-logs": expect(member),
+        "GET /orgs/{organization}/members": expect(member),
+        "GET /orgs/{organization}/members/{who}": expect(member),
+        "POST /orgs/{organization}/members": expect(administers, {"name": "unknown"}),
+        "POST /orgs/{organization}/members/{who}": expect(administers, {"role": "king"}),
+        "DELETE /orgs/{organization}/members/{who}": expect(administers, path={"who": "unknown"}),
+        "GET /orgs/{organization}/keys": expect(member),
+        "GET /orgs/{organization}/keys/{key}": expect(member),
+        "POST /orgs/{organization}/keys": expect(manages_keys, KEY),
+        "DELETE /orgs/{organization}/keys/{key}": expect(administers, again=_spare_key_of_acme),
+        "DELETE /orgs/{organization}/keys": expect(
             administers, tried_by=lambda caller: not administers(caller)
         ),
-        "GET /orgs/{organization}/policies": ask(member),
-        "GET /orgs/{organization}/policies/{policy}": ask(member),
-        "PUT /orgs/{organization}/policies/{policy}": ask(
+        "GET /orgs/{organization}/policies": expect(member),
+        "GET /orgs/{organization}/policies/{policy}": expect(member),
+        "PUT /orgs/{organization}/policies/{policy}": expect(
             administers, {}, path={"policy": "No name"}
         ),
-        "DELETE /orgs/{organization}/policies/{policy}": ask(administers, again=_policy),
-        "GET /orgs/{organization}/projects": ask(member),
-        "GET /orgs/{organization}/projects/{project}": ask(member, found=False),
-        "DELETE /orgs/{organization}/projects/{project}": ask(sends_locks, found=False),
-        "PUT /orgs/{organization}/projects/{project}/lock": ask(
+        "DELETE /orgs/{organization}/policies/{policy}": expect(administers, again=_policy),
+        "GET /orgs/{organization}/projects": expect(member),
+        "GET /orgs/{organization}/projects/{project}": expect(member, found=False),
+        "DELETE /orgs/{organization}/projects/{project}": expect(sends_locks, found=False),
+        "PUT /orgs/{organization}/projects/{project}/lock": expect(
             sends_locks, query="?fail=none", data=NO_ARCHIVE
         ),
-        "GET /orgs/{organization}/projects/{project}/lock": ask(member, found=False),
-        "GET /orgs/{organization}/projects/{project}/sbom": ask(member, found=False),
-        "GET /orgs/{organization}/accepted-advisories": ask(member),
-        "PUT /orgs/{organization}/accepted-advisories/{advisory}": ask(
+        "GET /orgs/{organization}/projects/{project}/lock": expect(member, found=False),
+        "GET /orgs/{organization}/projects/{project}/sbom": expect(member, found=False),
+        "GET /orgs/{organization}/accepted-advisories": expect(member),
+        "PUT /orgs/{organization}/accepted-advisories/{advisory}": expect(
             administers, {}, path={"advisory": "CVE-1"}
         ),
-        "DELETE /orgs/{organization}/accepted-advisories/{advisory}": ask(
+        "DELETE /orgs/{organization}/accepted-advisories/{advisory}": expect(
             administers, path={"advisory": "CVE-1"}, found=False
         ),
-        "PUT /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": ask(
+        "PUT /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": expect(
             sends_locks, {}, path={"advisory": "CVE-1"}
         ),
-        "DELETE /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": ask(
+        "DELETE /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": expect(
             sends_locks, path={"advisory": "CVE-1"}, found=False
         ),
-        "POST /check": ask(reads, query="?fail=none", data=NO_ARCHIVE),
-        "GET /orgs/{organization}/hooks": ask(administers),
-        "POST /orgs/{organization}/hooks": ask(administers, {}),
-        "GET /orgs/{organization}/hooks/{id}": ask(administers, found=False),
-        "PATCH /orgs/{organization}/hooks/{id}": ask(administers, {}, found=False),
-        "DELETE /orgs/{organization}/hooks/{id}": ask(administers, found=False),
-        "POST /orgs/{organization}/hooks/{id}/test": ask(administers, found=False),
-        "GET /orgs/{organization}/hooks/{id}/deliveries": ask(administers, found=False),
-        "POST /orgs/{organization}/hooks/{id}/deliveries/{delivery}/redeliver": ask(
+        "POST /check": expect(reads, query="?fail=none", data=NO_ARCHIVE),
+        "GET /orgs/{organization}/hooks": expect(administers),
+        "POST /orgs/{organization}/hooks": expect(administers, {}),
+        "GET /orgs/{organization}/hooks/{id}": expect(administers, found=False),
+        "PATCH /orgs/{organization}/hooks/{id}": expect(administers, {}, found=False),
+        "DELETE /orgs/{organization}/hooks/{id}": expect(administers, found=False),
+        "POST /orgs/{organization}/hooks/{id}/test": expect(administers, found=False),
+        "GET /orgs/{organization}/hooks/{id}/deliveries": expect(administers, found=False),
+        "POST /orgs/{organization}/hooks/{id}/deliveries/{delivery}/redeliver": expect(
             administers, found=False
         ),
-        "GET /orgs/{organization}/retention": ask(administers),
-        "PUT /orgs/{organization}/retention": ask(administers, {"keep": 0}),
-        "DELETE /orgs/{organization}/retention": ask(administers, found=False),
-        "GET /orgs/{organization}/publishing": ask(member),
-        "PATCH /orgs/{organization}/publishing": ask(administers, {"secret_scan": "x"}),
-        "GET /orgs/{organization}/invitations": ask(administers),
-        "POST /orgs/{organization}/invitations": ask(administers, {}),
-        "DELETE /orgs/{organization}/invitations/{email}": ask(administers, found=False),
+        "GET /orgs/{organization}/retention": expect(administers),
+        "PUT /orgs/{organization}/retention": expect(administers, {"keep": 0}),
+        "DELETE /orgs/{organization}/retention": expect(administers, found=False),
+        "GET /orgs/{organization}/publishing": expect(member),
+        "PATCH /orgs/{organization}/publishing": expect(administers, {"secret_scan": "x"}),
+        "GET /orgs/{organization}/invitations": expect(administers),
+        "POST /orgs/{organization}/invitations": expect(administers, {}),
+        "DELETE /orgs/{organization}/invitations/{email}": expect(administers, found=False),
         # Only in test mode.
-        "POST /repo": ask(no_one, {}),
-        "POST /oauth_client": ask(no_one, {}),
-        "POST /oauth_token": ask(no_one, {}),
-        "POST /oauth_device_authorize": ask(no_one, {}),
-        "GET /oauth_device_pending": ask(no_one),
+        "POST /repo": expect(no_one, {}),
+        "POST /oauth_client": expect(no_one, {}),
+        "POST /oauth_token": expect(no_one, {}),
+        "POST /oauth_device_authorize": expect(no_one, {}),
+        "GET /oauth_device_pending": expect(no_one),
     }
 )
 """Below `/api`, and again at the root for clients."""
 
 
-def _also(grant: str, prefix: str, *names: str) -> None:
+def _allow_grant(grant: str, prefix: str, *names: str) -> None:
     """Open these routes to callers with this grant, who have no general access to the API."""
     for name in names:
         route = name.replace(" ", f" {prefix}")
@@ -405,19 +407,21 @@ BUILD_READS = ["GET "] + [
 ]
 POLLS = [f"GET {OF_RELEASE}/staged", f"GET {OF_RELEASE}/docs/staged"]
 UPLOADS = ["POST /releases", f"POST {OF_RELEASE}/docs", *POLLS]
-_also("publish:pub", "", "GET /users/me", "GET /packages", "POST /check", "POST /publish")
-_also("publish:pub", "/packages/{name}", *BUILD_READS, *UPLOADS)
-_also("publish:acme/sec", "", "GET /packages", "POST /check")
-_also("publish:acme/sec", "/packages/{name}", *BUILD_READS)
-_also("publish:acme/sec", "/repos/{repository}", "GET /packages", "GET /staged", "POST /publish")
-_also("publish:acme/sec", "/repos/{repository}/packages/{name}", *BUILD_READS, *UPLOADS)
+_allow_grant("publish:pub", "", "GET /users/me", "GET /packages", "POST /check", "POST /publish")
+_allow_grant("publish:pub", "/packages/{name}", *BUILD_READS, *UPLOADS)
+_allow_grant("publish:acme/sec", "", "GET /packages", "POST /check")
+_allow_grant("publish:acme/sec", "/packages/{name}", *BUILD_READS)
+_allow_grant(
+    "publish:acme/sec", "/repos/{repository}", "GET /packages", "GET /staged", "POST /publish"
+)
+_allow_grant("publish:acme/sec", "/repos/{repository}/packages/{name}", *BUILD_READS, *UPLOADS)
 RETIREMENTS = ["POST /retire", f"POST {OF_RELEASE}/retire", f"DELETE {OF_RELEASE}/retire"]
-_also("releases", "", "GET /users/me", "POST /check", "GET /repos/{repository}/staged")
+_allow_grant("releases", "", "GET /users/me", "POST /check", "GET /repos/{repository}/staged")
 for _prefix in ("", "/repos/{repository}"):
-    _also("fetch:acme/sec", f"{_prefix}/packages/{{name}}", *BUILD_READS)
-    _also("releases", _prefix, "GET /packages", "POST /publish")
-    _also("releases", f"{_prefix}/packages/{{name}}", *BUILD_READS, *UPLOADS, *RETIREMENTS)
-_also(
+    _allow_grant("fetch:acme/sec", f"{_prefix}/packages/{{name}}", *BUILD_READS)
+    _allow_grant("releases", _prefix, "GET /packages", "POST /publish")
+    _allow_grant("releases", f"{_prefix}/packages/{{name}}", *BUILD_READS, *UPLOADS, *RETIREMENTS)
+_allow_grant(
     "project:acme/x",
     "/orgs/{organization}/projects/{project}",
     "GET ",
@@ -428,8 +432,10 @@ _also(
 
 API_AGAIN = {
     # A key of the organization that reaches beyond its repository. Its creator needs `api` too.
-    "POST /orgs/{organization}/keys": ask(
-        lambda caller: administers(caller) and writes(caller), {"name": "made"}, again=_unmade
+    "POST /orgs/{organization}/keys": expect(
+        lambda caller: administers(caller) and writes(caller),
+        {"name": "made"},
+        again=_delete_created_key,
     ),
 }
 """Further requests to some of these, where it depends on what is asked for."""
@@ -437,17 +443,17 @@ API_AGAIN = {
 # The repository. A credential that is no good is nobody's there, and what may not be read is not there.
 
 
-def _repository(who: Rule, name: str, lists: Rule | None = None) -> dict[str, Ask]:
+def _repository(who: Rule, name: str, lists: Rule | None = None) -> dict[str, Expectation]:
     return {
-        "GET /names": ask(lists or who),
-        "GET /versions": ask(lists or who),
-        "GET /packages/{name}": ask(who),
-        "GET /tarballs/{file}": ask(who, path={"file": f"{name}-1.0.0.tar"}),
-        "GET /docs/{file}": ask(who, path={"file": f"{name}-1.0.0.tar.gz"}),
+        "GET /names": expect(lists or who),
+        "GET /versions": expect(lists or who),
+        "GET /packages/{name}": expect(who),
+        "GET /tarballs/{file}": expect(who, path={"file": f"{name}-1.0.0.tar"}),
+        "GET /docs/{file}": expect(who, path={"file": f"{name}-1.0.0.tar.gz"}),
     }
 
 
-def _of_vendor(routes: Mapping[str, Ask]) -> dict[str, Ask]:
+def _of_vendor(routes: Mapping[str, Expectation]) -> dict[str, Expectation]:
     """The vendor is unreachable, so a caller who is let in gets 503."""
     path = {"repository": "vendor", "name": "paid"}
     return {route: replace(each, path={**each.path, **path}) for route, each in routes.items()}
@@ -458,78 +464,80 @@ REPOSITORY = (
     | _below("/repos/{repository}", _repository(fetches_package, "sec", lists=fetches))
     | _below("/upstreams/{repository}", _of_vendor(_repository(fetches, "sec")))
     | {
-        f"GET /{base}/{{repository}}/keys/{name}": ask(fetches, path={"repository": "vendor"})
+        f"GET /{base}/{{repository}}/keys/{name}": expect(fetches, path={"repository": "vendor"})
         for base in ("repos", "upstreams")
         for name in ("intermediate", "signing")
     }
     | {
-        "GET /repos/{repository}/policies/{policy}": ask(fetches),
-        "GET /upstreams/{repository}/public_key": ask(fetches, path={"repository": "vendor"}),
-        "GET /git/{repository}/{name}/info/refs": ask(
+        "GET /repos/{repository}/policies/{policy}": expect(fetches),
+        "GET /upstreams/{repository}/public_key": expect(fetches, path={"repository": "vendor"}),
+        "GET /git/{repository}/{name}/info/refs": expect(
             fetches_package, query="?service=git-upload-pack"
         ),
-        "POST /git/{repository}/{name}/git-upload-pack": ask(fetches_package, data=b"0000"),
-        "POST /git/{repository}/{name}/git-receive-pack": ask(no_one),
-        "GET /sources/{location*}": ask(everybody, path={"location": "host/;"}),
-        "POST /sources/{location*}": ask(everybody, path={"location": "host/;/git-upload-pack"}),
-        "GET /sources/-/gitconfig": ask(everybody),
-        "PUT /sources/-/gitconfig": ask(everybody, data=b"%{}"),
-        "GET /hexhub-setup": ask(everybody),
-        "GET /setup/profile": ask(gets_a_profile),
-        "GET /sources/-/install.exs": ask(everybody),
-        "GET /sources/-/nifs/{name}/{version}/{file}": ask(everybody, found=False),
-        "GET /sources/-/platforms/{platform}/nifs/{name}/{version}": ask(
+        "POST /git/{repository}/{name}/git-upload-pack": expect(fetches_package, data=b"0000"),
+        "POST /git/{repository}/{name}/git-receive-pack": expect(no_one),
+        "GET /sources/{location*}": expect(everybody, path={"location": "host/;"}),
+        "POST /sources/{location*}": expect(everybody, path={"location": "host/;/git-upload-pack"}),
+        "GET /sources/-/gitconfig": expect(everybody),
+        "PUT /sources/-/gitconfig": expect(everybody, data=b"%{}"),
+        "GET /hexhub-setup": expect(everybody),
+        "GET /setup/profile": expect(gets_a_profile),
+        "GET /sources/-/install.exs": expect(everybody),
+        "GET /sources/-/nifs/{name}/{version}/{file}": expect(everybody, found=False),
+        "GET /sources/-/platforms/{platform}/nifs/{name}/{version}": expect(
             everybody, path={"platform": "linux-x64"}
         ),
-        "GET /sources/-/platforms/{platform}/tools/{tool}/{version}": ask(everybody, found=False),
-        "GET /public_key": ask(everybody),
-        "GET /repos/{repository}/public_key": ask(everybody),
-        "GET /installs/{file*}": ask(everybody, path={"file": "hex-1.x.csv"}, found=False),
-        "GET /builds/{file*}": ask(everybody, path={"file": "x"}, found=False),
+        "GET /sources/-/platforms/{platform}/tools/{tool}/{version}": expect(
+            everybody, found=False
+        ),
+        "GET /public_key": expect(everybody),
+        "GET /repos/{repository}/public_key": expect(everybody),
+        "GET /installs/{file*}": expect(everybody, path={"file": "hex-1.x.csv"}, found=False),
+        "GET /builds/{file*}": expect(everybody, path={"file": "x"}, found=False),
     }
 )
 """At the root, and again below `/repo`."""
 
 DOCS = {
-    "GET /docs/{name}": ask(everybody),
-    "GET /docs/{name}/{rest*}": ask(everybody, path={"rest": "1.0.0/index.html"}),
-    "GET /repos/{repository}/docs/{name}": ask(reads_docs),
-    "GET /repos/{repository}/docs/{name}/{rest*}": ask(
+    "GET /docs/{name}": expect(everybody),
+    "GET /docs/{name}/{rest*}": expect(everybody, path={"rest": "1.0.0/index.html"}),
+    "GET /repos/{repository}/docs/{name}": expect(reads_docs),
+    "GET /repos/{repository}/docs/{name}/{rest*}": expect(
         reads_docs, path={"rest": "1.0.0/index.html"}
     ),
 }
 
 OPERATION = {
-    "POST /mcp": ask(asks_tools, {"jsonrpc": "2.0", "id": 1, "method": "ping"}),
-    "POST /mcp/oauth": ask(
-        lambda caller: not caller.nobody and asks_tools(caller),
+    "POST /mcp": expect(uses_mcp, {"jsonrpc": "2.0", "id": 1, "method": "ping"}),
+    "POST /mcp/oauth": expect(
+        lambda caller: not caller.nobody and uses_mcp(caller),
         {"jsonrpc": "2.0", "id": 1, "method": "ping"},
     ),
-    "GET /mcp/oauth": ask(no_one),
-    "DELETE /mcp/oauth": ask(no_one),
-    "POST /oauth/register": ask(everybody, {"redirect_uris": ["http://localhost/callback"]}),
-    "GET /.well-known/oauth-protected-resource/mcp/oauth": ask(everybody),
-    "GET /mcp": ask(no_one),
-    "DELETE /mcp": ask(no_one),
-    "GET /.well-known/oauth-protected-resource": ask(everybody),
-    "GET /.well-known/oauth-protected-resource/mcp": ask(everybody),
-    "GET /.well-known/oauth-authorization-server": ask(everybody),
-    "GET /status": ask(everybody),
-    "GET /health": ask(everybody),
-    "GET /health/live": ask(everybody),
-    "GET /health/read": ask(everybody),
-    "GET /health/ready": ask(everybody),
-    "GET /metrics": ask(everybody),
-    "GET /api/admin/openapi.json": ask(everybody),
-    "GET /api/cluster/status": ask(everybody),
-    "POST /api/cluster/join": ask(operates, {}),
-    "POST /api/cluster/leave": ask(operates, {}, tried_by=lambda caller: not operates(caller)),
+    "GET /mcp/oauth": expect(no_one),
+    "DELETE /mcp/oauth": expect(no_one),
+    "POST /oauth/register": expect(everybody, {"redirect_uris": ["http://localhost/callback"]}),
+    "GET /.well-known/oauth-protected-resource/mcp/oauth": expect(everybody),
+    "GET /mcp": expect(no_one),
+    "DELETE /mcp": expect(no_one),
+    "GET /.well-known/oauth-protected-resource": expect(everybody),
+    "GET /.well-known/oauth-protected-resource/mcp": expect(everybody),
+    "GET /.well-known/oauth-authorization-server": expect(everybody),
+    "GET /status": expect(everybody),
+    "GET /health": expect(everybody),
+    "GET /health/live": expect(everybody),
+    "GET /health/read": expect(everybody),
+    "GET /health/ready": expect(everybody),
+    "GET /metrics": expect(everybody),
+    "GET /api/admin/openapi.json": expect(everybody),
+    "GET /api/cluster/status": expect(everybody),
+    "POST /api/cluster/join": expect(operates, {}),
+    "POST /api/cluster/leave": expect(operates, {}, tried_by=lambda caller: not operates(caller)),
     # Only where the settings name a provider, and for the company's directory alone.
-    "GET /scim/v2/{path*}": ask(no_one),
-    "POST /scim/v2/{path*}": ask(no_one),
-    "PUT /scim/v2/{path*}": ask(no_one),
-    "PATCH /scim/v2/{path*}": ask(no_one),
-    "DELETE /scim/v2/{path*}": ask(no_one),
+    "GET /scim/v2/{path*}": expect(no_one),
+    "POST /scim/v2/{path*}": expect(no_one),
+    "PUT /scim/v2/{path*}": expect(no_one),
+    "PATCH /scim/v2/{path*}": expect(no_one),
+    "DELETE /scim/v2/{path*}": expect(no_one),
 }
 
 # Pages, for browsers: what they show is a session
@@ -545,260 +553,264 @@ def by_name(*names: str) -> Rule:
 
 SEC = {"repository": "acme", "name": "sec"}
 PAGES = {
-    "GET /": ask(everybody),
-    "GET /recent.json": ask(everybody),
-    "GET /first-run": ask(no_one),
-    "POST /first-run": ask(no_one),
-    "GET /password/new": ask(everybody),
-    "POST /password/new": ask(no_one),
-    "GET /password/reset": ask(everybody, found=False),
-    "POST /password/reset": ask(with_a_form, found=False),
-    "GET /email/verify": ask(no_one),
-    "POST /email/verify": ask(no_one),
-    "POST /theme": ask(everybody, fields={"theme": "dark"}),
-    "GET /assets/{file}": ask(everybody, found=False),
-    "GET /favicon.ico": ask(everybody),
-    "GET /hexsearch.xml": ask(everybody),
-    "GET /robots.txt": ask(everybody),
-    "GET /llms.txt": ask(everybody),
-    "GET /sitemap.xml": ask(everybody),
-    "GET /docs": ask(everybody),
-    "GET /search": ask(everybody),
-    "GET /search.json": ask(everybody),
-    "GET /help/manual/{topic*}": ask(everybody, path={"topic": "sso"}),
-    "GET /help": ask(everybody),
-    "GET /help/{guide}": ask(everybody, found=False),
-    "GET /l/{code}": ask(everybody, found=False),
-    "GET /{path*}": ask(everybody, found=False),
-    "GET /packages": ask(everybody),
-    "GET /packages/{name}": ask(everybody),
-    "GET /packages/{name}/{rest*}": ask(of_role("read"), path={"name": "acme", "rest": "sec"}),
-    "GET /diff/{name}": ask(everybody, found=False),
-    "GET /diff/{name}/{range}": ask(everybody),
-    "GET /diff/{repository}/{name}/{range}": ask(of_role("read")),
-    "GET /diffs": ask(everybody, query="?diffs[]=pub:1.0.0:1.1.0"),
-    "GET /preview/{name}": ask(everybody),
-    "GET /preview/{name}/{version}": ask(everybody),
-    "GET /preview/{name}/{version}/show/{path*}": ask(everybody),
-    "GET /dev/dashboard": ask(everybody),
-    "GET /dev/dashboard/{rest*}": ask(everybody),
-    "GET /badges/{file}": ask(everybody, path={"file": "pub.svg"}),
-    "GET /badges/{name}/{file}": ask(everybody, path={"file": "license.svg"}),
-    "GET /packages/{name}/badge.svg": ask(everybody),
-    "GET /packages/{repository}/{name}/badge.svg": ask(of_role("read")),
-    "GET /follow/{repository}/{name}": ask(signed_in),
-    "POST /follow/{repository}/{name}": ask(of_role("read"), fields={"kind": "none"}),
-    "GET /feeds/releases.xml": ask(everybody),
-    "GET /feeds/packages/{file}": ask(everybody, path={"file": "pub.xml"}),
-    "GET /feeds/packages/{repository}/{file}": ask(of_role("read"), path={"file": "sec.xml"}),
-    "GET /users/{name}": ask(everybody, path={"name": "boss"}),
-    "GET /login": ask(everybody),
-    "POST /login": ask(with_a_form),
-    "POST /login/code": ask(no_one),
-    "GET /login/confirm": ask(signed_in),
-    "POST /login/confirm": ask(signed_in),
-    "POST /login/confirm/code": ask(signed_in, found=False),
-    "POST /login/confirm/mail": ask(signed_in, found=False),
-    "GET /login/confirm/link": ask(signed_in, found=False),
-    "POST /login/confirm/link": ask(signed_in, found=False),
-    "POST /login/link": ask(no_one),
+    "GET /": expect(everybody),
+    "GET /recent.json": expect(everybody),
+    "GET /first-run": expect(no_one),
+    "POST /first-run": expect(no_one),
+    "GET /password/new": expect(everybody),
+    "POST /password/new": expect(no_one),
+    "GET /password/reset": expect(everybody, found=False),
+    "POST /password/reset": expect(with_a_form, found=False),
+    "GET /email/verify": expect(no_one),
+    "POST /email/verify": expect(no_one),
+    "POST /theme": expect(everybody, fields={"theme": "dark"}),
+    "GET /assets/{file}": expect(everybody, found=False),
+    "GET /favicon.ico": expect(everybody),
+    "GET /hexsearch.xml": expect(everybody),
+    "GET /robots.txt": expect(everybody),
+    "GET /llms.txt": expect(everybody),
+    "GET /sitemap.xml": expect(everybody),
+    "GET /docs": expect(everybody),
+    "GET /search": expect(everybody),
+    "GET /search.json": expect(everybody),
+    "GET /help/manual/{topic*}": expect(everybody, path={"topic": "sso"}),
+    "GET /help": expect(everybody),
+    "GET /help/{guide}": expect(everybody, found=False),
+    "GET /l/{code}": expect(everybody, found=False),
+    "GET /{path*}": expect(everybody, found=False),
+    "GET /packages": expect(everybody),
+    "GET /packages/{name}": expect(everybody),
+    "GET /packages/{name}/{rest*}": expect(of_role("read"), path={"name": "acme", "rest": "sec"}),
+    "GET /diff/{name}": expect(everybody, found=False),
+    "GET /diff/{name}/{range}": expect(everybody),
+    "GET /diff/{repository}/{name}/{range}": expect(of_role("read")),
+    "GET /diffs": expect(everybody, query="?diffs[]=pub:1.0.0:1.1.0"),
+    "GET /preview/{name}": expect(everybody),
+    "GET /preview/{name}/{version}": expect(everybody),
+    "GET /preview/{name}/{version}/show/{path*}": expect(everybody),
+    "GET /dev/dashboard": expect(everybody),
+    "GET /dev/dashboard/{rest*}": expect(everybody),
+    "GET /badges/{file}": expect(everybody, path={"file": "pub.svg"}),
+    "GET /badges/{name}/{file}": expect(everybody, path={"file": "license.svg"}),
+    "GET /packages/{name}/badge.svg": expect(everybody),
+    "GET /packages/{repository}/{name}/badge.svg": expect(of_role("read")),
+    "GET /follow/{repository}/{name}": expect(signed_in),
+    "POST /follow/{repository}/{name}": expect(of_role("read"), fields={"kind": "none"}),
+    "GET /feeds/releases.xml": expect(everybody),
+    "GET /feeds/packages/{file}": expect(everybody, path={"file": "pub.xml"}),
+    "GET /feeds/packages/{repository}/{file}": expect(of_role("read"), path={"file": "sec.xml"}),
+    "GET /users/{name}": expect(everybody, path={"name": "boss"}),
+    "GET /login": expect(everybody),
+    "POST /login": expect(with_a_form),
+    "POST /login/code": expect(no_one),
+    "GET /login/confirm": expect(signed_in),
+    "POST /login/confirm": expect(signed_in),
+    "POST /login/confirm/code": expect(signed_in, found=False),
+    "POST /login/confirm/mail": expect(signed_in, found=False),
+    "GET /login/confirm/link": expect(signed_in, found=False),
+    "POST /login/confirm/link": expect(signed_in, found=False),
+    "POST /login/link": expect(no_one),
     # Only where the settings name a provider.
-    "GET /login/sso": ask(no_one),
-    "GET /login/sso/callback": ask(no_one),
-    "GET /login/sso/account": ask(no_one),
-    "POST /login/sso/account": ask(no_one),
-    "GET /login/sso/link": ask(no_one),
-    "POST /login/sso/link": ask(no_one),
-    "POST /login/sso/logout": ask(no_one),
-    "GET /dashboard/sso": ask(no_one),
-    "POST /dashboard/sso/unlink": ask(no_one),
-    "POST /logout": ask(with_a_form, tried_by=lambda caller: not signed_in(caller)),
-    "GET /signup": ask(no_one),
-    "POST /signup": ask(no_one),
-    "GET /setup": ask(everybody),
-    "GET /setup/key": ask(signed_in),
-    "POST /setup/key": ask(signed_in),
-    "GET /dashboard": ask(signed_in),
-    "POST /dashboard/profile": ask(signed_in),
-    "GET /dashboard/mails": ask(signed_in),
-    "POST /dashboard/mails": ask(signed_in),
-    "GET /mails/off": ask(no_one),
-    "POST /mails/off": ask(no_one),
-    "GET /dashboard/password": ask(signed_in),
-    "POST /dashboard/password": ask(signed_in),
-    "GET /dashboard/sessions": ask(signed_in),
-    "POST /dashboard/sessions/{session}/revoke": ask(signed_in, found=False),
-    "POST /dashboard/sessions/revoke": ask(signed_in),
-    "GET /dashboard/audit": ask(signed_in),
-    "GET /dashboard/downloads": ask(signed_in),
-    "GET /dashboard/delete": ask(signed_in),
-    "POST /dashboard/delete": ask(signed_in),
-    "GET /dashboard/emails": ask(signed_in),
-    "POST /dashboard/emails": ask(signed_in),
-    "POST /dashboard/emails/{action}": ask(signed_in, found=False),
-    "GET /dashboard/keys": ask(signed_in),
-    "POST /dashboard/keys": ask(signed_in),
-    "POST /dashboard/keys/revoke": ask(signed_in, found=False),
-    "POST /dashboard/keys/revoke-all": ask(
+    "GET /login/sso": expect(no_one),
+    "GET /login/sso/callback": expect(no_one),
+    "GET /login/sso/account": expect(no_one),
+    "POST /login/sso/account": expect(no_one),
+    "GET /login/sso/link": expect(no_one),
+    "POST /login/sso/link": expect(no_one),
+    "POST /login/sso/logout": expect(no_one),
+    "GET /dashboard/sso": expect(no_one),
+    "POST /dashboard/sso/unlink": expect(no_one),
+    "POST /logout": expect(with_a_form, tried_by=lambda caller: not signed_in(caller)),
+    "GET /signup": expect(no_one),
+    "POST /signup": expect(no_one),
+    "GET /setup": expect(everybody),
+    "GET /setup/key": expect(signed_in),
+    "POST /setup/key": expect(signed_in),
+    "GET /dashboard": expect(signed_in),
+    "POST /dashboard/profile": expect(signed_in),
+    "GET /dashboard/mails": expect(signed_in),
+    "POST /dashboard/mails": expect(signed_in),
+    "GET /mails/off": expect(no_one),
+    "POST /mails/off": expect(no_one),
+    "GET /dashboard/password": expect(signed_in),
+    "POST /dashboard/password": expect(signed_in),
+    "GET /dashboard/sessions": expect(signed_in),
+    "POST /dashboard/sessions/{session}/revoke": expect(signed_in, found=False),
+    "POST /dashboard/sessions/revoke": expect(signed_in),
+    "GET /dashboard/audit": expect(signed_in),
+    "GET /dashboard/downloads": expect(signed_in),
+    "GET /dashboard/delete": expect(signed_in),
+    "POST /dashboard/delete": expect(signed_in),
+    "GET /dashboard/emails": expect(signed_in),
+    "POST /dashboard/emails": expect(signed_in),
+    "POST /dashboard/emails/{action}": expect(signed_in, found=False),
+    "GET /dashboard/keys": expect(signed_in),
+    "POST /dashboard/keys": expect(signed_in),
+    "POST /dashboard/keys/revoke": expect(signed_in, found=False),
+    "POST /dashboard/keys/revoke-all": expect(
         signed_in, tried_by=lambda caller: not signed_in(caller)
     ),
-    "POST /dashboard/keys/tokens/{token}/revoke": ask(signed_in, found=False),
-    "GET /dashboard/security": ask(signed_in),
-    "POST /dashboard/security/begin": ask(signed_in),
-    "GET /dashboard/security/setup": ask(signed_in),
-    "POST /dashboard/security/confirm": ask(signed_in),
-    "POST /dashboard/security/recovery": ask(signed_in, found=False),
-    "POST /dashboard/security/off": ask(signed_in),
-    "GET /oauth/device": ask(signed_in),
-    "POST /oauth/device": ask(signed_in),
-    "GET /oauth/device/authorize": ask(signed_in, found=False),
-    "POST /oauth/device/authorize": ask(signed_in, found=False),
-    "GET /oauth/authorize": ask(signed_in, found=False),
-    "POST /oauth/authorize": ask(signed_in, found=False),
-    "GET /orgs": ask(signed_in),
-    "POST /orgs": ask(signed_in),
-    "GET /orgs/{name}": ask(of_role("read")),
-    "GET /orgs/{name}/manage": ask(of_role("read")),
-    "POST /orgs/{name}/members": ask(of_role("admin"), fields={"who": "unknown"}),
-    "POST /orgs/{name}/members/{who}": ask(of_role("admin"), fields={"role": "king"}),
-    "POST /orgs/{name}/keys": ask(of_role("admin")),
-    "POST /orgs/{name}/keys/revoke": ask(
+    "POST /dashboard/keys/tokens/{token}/revoke": expect(signed_in, found=False),
+    "GET /dashboard/security": expect(signed_in),
+    "POST /dashboard/security/begin": expect(signed_in),
+    "GET /dashboard/security/setup": expect(signed_in),
+    "POST /dashboard/security/confirm": expect(signed_in),
+    "POST /dashboard/security/recovery": expect(signed_in, found=False),
+    "POST /dashboard/security/off": expect(signed_in),
+    "GET /oauth/device": expect(signed_in),
+    "POST /oauth/device": expect(signed_in),
+    "GET /oauth/device/authorize": expect(signed_in, found=False),
+    "POST /oauth/device/authorize": expect(signed_in, found=False),
+    "GET /oauth/authorize": expect(signed_in, found=False),
+    "POST /oauth/authorize": expect(signed_in, found=False),
+    "GET /orgs": expect(signed_in),
+    "POST /orgs": expect(signed_in),
+    "GET /orgs/{name}": expect(of_role("read")),
+    "GET /orgs/{name}/manage": expect(of_role("read")),
+    "POST /orgs/{name}/members": expect(of_role("admin"), fields={"who": "unknown"}),
+    "POST /orgs/{name}/members/{who}": expect(of_role("admin"), fields={"role": "king"}),
+    "POST /orgs/{name}/keys": expect(of_role("admin")),
+    "POST /orgs/{name}/keys/revoke": expect(
         of_role("admin"), fields={"key": "spare"}, again=_spare_key_of_acme
     ),
-    "POST /orgs/{name}/keys/administration": ask(
+    "POST /orgs/{name}/keys/administration": expect(
         of_role("admin"), fields={"key": "spare", "may": "yes"}
     ),
-    "POST /orgs/{name}/policies": ask(of_role("admin")),
-    "POST /orgs/{name}/policies/delete": ask(
+    "POST /orgs/{name}/policies": expect(of_role("admin")),
+    "POST /orgs/{name}/policies/delete": expect(
         of_role("admin"), fields={"policy": "strict"}, again=_policy
     ),
-    "GET /projects": ask(signed_in),
-    "POST /orgs/{name}/projects": ask(of_role("write")),
-    "GET /orgs/{name}/projects": ask(of_role("read")),
-    "GET /orgs/{name}/projects/{project}": ask(of_role("read"), found=False),
-    "POST /orgs/{name}/projects/{project}": ask(
+    "GET /projects": expect(signed_in),
+    "POST /orgs/{name}/projects": expect(of_role("write")),
+    "GET /orgs/{name}/projects": expect(of_role("read")),
+    "GET /orgs/{name}/projects/{project}": expect(of_role("read"), found=False),
+    "POST /orgs/{name}/projects/{project}": expect(
         of_role("write"), fields={"act": "remove"}, found=False
     ),
-    "GET /orgs/{name}/projects/{project}/sbom": ask(of_role("read"), found=False),
-    "GET /orgs/{name}/projects/{project}/lock": ask(of_role("read"), found=False),
-    "GET /orgs/{name}/hooks": ask(of_role("admin")),
-    "POST /orgs/{name}/hooks": ask(of_role("admin")),
-    "GET /orgs/{name}/hooks/{id}": ask(of_role("admin"), found=False),
-    "POST /orgs/{name}/hooks/{id}": ask(of_role("admin"), fields={"act": "test"}, found=False),
-    "GET /orgs/{name}/publishers": ask(of_role("admin")),
-    "POST /orgs/{name}/publishers": ask(of_role("admin")),
-    "GET /staged": ask(signed_in),
-    "GET /staged/{repository}/{name}/{version}": ask(signed_in, found=False),
-    "POST /staged/{repository}/{name}/{version}": ask(signed_in, found=False),
-    "GET /orgs/{name}/publishing": ask(of_role("admin")),
-    "POST /orgs/{name}/publishing": ask(of_role("admin")),
-    "POST /orgs/{name}/publishing/retention": ask(of_role("admin")),
-    "POST /orgs/{name}/publishing/restore": ask(of_role("admin"), found=False),
-    "GET /orgs/{name}/invitations": ask(of_role("admin")),
-    "POST /orgs/{name}/invitations": ask(of_role("admin")),
-    "GET /invitation": ask(no_one),
-    "POST /invitation": ask(no_one),
-    "GET /manage/{repository}/{name}/{act}": ask(signed_in),
-    "POST /manage/{repository}/{name}/approvals": ask(
+    "GET /orgs/{name}/projects/{project}/sbom": expect(of_role("read"), found=False),
+    "GET /orgs/{name}/projects/{project}/lock": expect(of_role("read"), found=False),
+    "GET /orgs/{name}/hooks": expect(of_role("admin")),
+    "POST /orgs/{name}/hooks": expect(of_role("admin")),
+    "GET /orgs/{name}/hooks/{id}": expect(of_role("admin"), found=False),
+    "POST /orgs/{name}/hooks/{id}": expect(of_role("admin"), fields={"act": "test"}, found=False),
+    "GET /orgs/{name}/publishers": expect(of_role("admin")),
+    "POST /orgs/{name}/publishers": expect(of_role("admin")),
+    "GET /staged": expect(signed_in),
+    "GET /staged/{repository}/{name}/{version}": expect(signed_in, found=False),
+    "POST /staged/{repository}/{name}/{version}": expect(signed_in, found=False),
+    "GET /orgs/{name}/publishing": expect(of_role("admin")),
+    "POST /orgs/{name}/publishing": expect(of_role("admin")),
+    "POST /orgs/{name}/publishing/retention": expect(of_role("admin")),
+    "POST /orgs/{name}/publishing/restore": expect(of_role("admin"), found=False),
+    "GET /orgs/{name}/invitations": expect(of_role("admin")),
+    "POST /orgs/{name}/invitations": expect(of_role("admin")),
+    "GET /invitation": expect(no_one),
+    "POST /invitation": expect(no_one),
+    "GET /manage/{repository}/{name}/{act}": expect(signed_in),
+    "POST /manage/{repository}/{name}/approvals": expect(
         of_role("admin"), fields={"approvals": "many"}
     ),
-    "POST /manage/{repository}/{name}/secret-scan": ask(of_role("admin")),
-    "POST /manage/{repository}/{name}/retention": ask(of_role("admin"), fields={"keep": "0"}),
-    "POST /manage/{repository}/{name}/restore": ask(
+    "POST /manage/{repository}/{name}/secret-scan": expect(of_role("admin")),
+    "POST /manage/{repository}/{name}/retention": expect(of_role("admin"), fields={"keep": "0"}),
+    "POST /manage/{repository}/{name}/restore": expect(
         of_role("admin"), fields={"version": "9.9.9"}, found=False
     ),
-    "POST /manage/{repository}/{name}/retire": ask(
+    "POST /manage/{repository}/{name}/retire": expect(
         of_role("write"), fields={"version": "1.0.0", "reason": "none"}
     ),
-    "POST /manage/{repository}/{name}/unretire": ask(of_role("write"), fields={"version": "1.0.0"}),
-    "POST /manage/{repository}/{name}/owner": ask(
+    "POST /manage/{repository}/{name}/unretire": expect(
+        of_role("write"), fields={"version": "1.0.0"}
+    ),
+    "POST /manage/{repository}/{name}/owner": expect(
         of_role("admin"), fields={"who": "reader", "level": "none"}
     ),
-    "POST /manage/{repository}/{name}/publisher": ask(
+    "POST /manage/{repository}/{name}/publisher": expect(
         of_role("admin"), fields={"issuer": "github", "sources": ""}
     ),
-    "POST /manage/{repository}/{name}/unpublisher": ask(
+    "POST /manage/{repository}/{name}/unpublisher": expect(
         of_role("admin"), fields={"id": "x"}, found=False
     ),
-    "POST /manage/{repository}/{name}/trusted-only": ask(of_role("admin"), fields={"only": "no"}),
-    "POST /manage/{repository}/{name}/disown": ask(of_role("admin"), fields={"who": "reader"}),
+    "POST /manage/{repository}/{name}/trusted-only": expect(
+        of_role("admin"), fields={"only": "no"}
+    ),
+    "POST /manage/{repository}/{name}/disown": expect(of_role("admin"), fields={"who": "reader"}),
 }
 
 OPERATOR = by_name("operator")
 ADMINISTRATION = {
-    "GET ": ask(OPERATOR),
-    "GET /live": ask(OPERATOR),
-    "GET /repositories": ask(OPERATOR),
-    "POST /repositories/quota": ask(OPERATOR, fields={"repository": "acme"}),
-    "GET /packages": ask(OPERATOR),
-    "GET /packages/{repository}/{name}": ask(OPERATOR),
-    "POST /packages/{repository}/{name}/remove": ask(OPERATOR),
-    "GET /secrets": ask(OPERATOR),
-    "POST /secrets/scan": ask(OPERATOR),
-    "GET /cluster": ask(OPERATOR),
-    "GET /storage": ask(OPERATOR),
-    "POST /storage/test": ask(OPERATOR),
-    "POST /storage/count": ask(OPERATOR),
-    "GET /backups": ask(OPERATOR),
-    "POST /backups/new": ask(OPERATOR, found=False),
-    "POST /backups/verify": ask(OPERATOR, found=False),
-    "POST /backups/download": ask(OPERATOR, found=False),
-    "GET /users": ask(OPERATOR),
-    "GET /users/{who}/access": ask(OPERATOR),
-    "POST /users/new": ask(OPERATOR),
-    "POST /users/{name}/{act}": ask(OPERATOR, path={"name": "keeper", "act": "enable"}),
-    "GET /organizations": ask(OPERATOR),
-    "POST /organizations": ask(OPERATOR),
-    "POST /organizations/{name}/members": ask(
+    "GET ": expect(OPERATOR),
+    "GET /live": expect(OPERATOR),
+    "GET /repositories": expect(OPERATOR),
+    "POST /repositories/quota": expect(OPERATOR, fields={"repository": "acme"}),
+    "GET /packages": expect(OPERATOR),
+    "GET /packages/{repository}/{name}": expect(OPERATOR),
+    "POST /packages/{repository}/{name}/remove": expect(OPERATOR),
+    "GET /secrets": expect(OPERATOR),
+    "POST /secrets/scan": expect(OPERATOR),
+    "GET /cluster": expect(OPERATOR),
+    "GET /storage": expect(OPERATOR),
+    "POST /storage/test": expect(OPERATOR),
+    "POST /storage/count": expect(OPERATOR),
+    "GET /backups": expect(OPERATOR),
+    "POST /backups/new": expect(OPERATOR, found=False),
+    "POST /backups/verify": expect(OPERATOR, found=False),
+    "POST /backups/download": expect(OPERATOR, found=False),
+    "GET /users": expect(OPERATOR),
+    "GET /users/{who}/access": expect(OPERATOR),
+    "POST /users/new": expect(OPERATOR),
+    "POST /users/{name}/{act}": expect(OPERATOR, path={"name": "keeper", "act": "enable"}),
+    "GET /organizations": expect(OPERATOR),
+    "POST /organizations": expect(OPERATOR),
+    "POST /organizations/{name}/members": expect(
         OPERATOR, path={"name": "acme"}, fields={"who": "boss", "role": "king"}
     ),
-    "GET /jobs": ask(OPERATOR),
-    "GET /jobs/{id}": ask(OPERATOR, found=False),
-    "GET /jobs/{id}/live": ask(OPERATOR, found=False),
-    "POST /jobs/{id}/stop": ask(OPERATOR, found=False),
-    "GET /kept": ask(OPERATOR, found=False),
-    "GET /kept/{name}": ask(OPERATOR, found=False),
-    "POST /kept/evict": ask(OPERATOR, found=False),
-    "POST /kept/refresh": ask(OPERATOR, found=False),
-    "POST /kept/{name}/forget": ask(OPERATOR, found=False),
-    "GET /keys": ask(OPERATOR),
-    "POST /keys/revoke": ask(OPERATOR, found=False),
-    "GET /identity": ask(OPERATOR),
-    "POST /identity/groups": ask(OPERATOR),
-    "POST /identity/groups/remove": ask(
+    "GET /jobs": expect(OPERATOR),
+    "GET /jobs/{id}": expect(OPERATOR, found=False),
+    "GET /jobs/{id}/live": expect(OPERATOR, found=False),
+    "POST /jobs/{id}/stop": expect(OPERATOR, found=False),
+    "GET /kept": expect(OPERATOR, found=False),
+    "GET /kept/{name}": expect(OPERATOR, found=False),
+    "POST /kept/evict": expect(OPERATOR, found=False),
+    "POST /kept/refresh": expect(OPERATOR, found=False),
+    "POST /kept/{name}/forget": expect(OPERATOR, found=False),
+    "GET /keys": expect(OPERATOR),
+    "POST /keys/revoke": expect(OPERATOR, found=False),
+    "GET /identity": expect(OPERATOR),
+    "POST /identity/groups": expect(OPERATOR),
+    "POST /identity/groups/remove": expect(
         OPERATOR, fields={"group": "nobody", "right": "admin"}, found=False
     ),
-    "GET /names": ask(OPERATOR),
-    "POST /names/allow": ask(OPERATOR),
-    "POST /names/disallow": ask(OPERATOR, found=False),
-    "POST /names/reserve": ask(OPERATOR),
-    "POST /names/release": ask(OPERATOR, found=False),
-    "GET /hooks": ask(OPERATOR),
-    "POST /hooks": ask(OPERATOR),
-    "GET /hooks/{id}": ask(OPERATOR, found=False),
-    "POST /hooks/{id}": ask(OPERATOR, fields={"act": "test"}, found=False),
-    "GET /audit": ask(OPERATOR),
-    "GET /downloads": ask(OPERATOR),
-    "GET /mails": ask(OPERATOR),
-    "POST /mails/again": ask(OPERATOR, found=False),
-    "GET /notice": ask(OPERATOR),
-    "POST /notice": ask(OPERATOR),
-    "POST /notice/clear": ask(OPERATOR),
-    "GET /rules": ask(OPERATOR),
-    "POST /rules/new": ask(OPERATOR),
-    "POST /rules/remove": ask(OPERATOR, found=False),
-    "GET /upstream": ask(OPERATOR, found=False),
-    "POST /upstream": ask(OPERATOR, found=False),
-    "POST /upstream/test": ask(OPERATOR, found=False),
-    "GET /vendors": ask(OPERATOR),
-    "GET /sources": ask(OPERATOR),
-    "POST /sources": ask(OPERATOR),
-    "POST /sources/remove": ask(OPERATOR),
-    "POST /sources/evict": ask(OPERATOR),
-    "POST /vendors": ask(OPERATOR),
-    "GET /vendors/{name}": ask(OPERATOR, path={"name": "vendor"}),
-    "POST /vendors/{name}": ask(OPERATOR, path={"name": "vendor"}),
-    "POST /vendors/{name}/test": ask(OPERATOR, path={"name": "vendor"}),
-    "POST /vendors/{name}/remove": ask(OPERATOR, found=False),
+    "GET /names": expect(OPERATOR),
+    "POST /names/allow": expect(OPERATOR),
+    "POST /names/disallow": expect(OPERATOR, found=False),
+    "POST /names/reserve": expect(OPERATOR),
+    "POST /names/release": expect(OPERATOR, found=False),
+    "GET /hooks": expect(OPERATOR),
+    "POST /hooks": expect(OPERATOR),
+    "GET /hooks/{id}": expect(OPERATOR, found=False),
+    "POST /hooks/{id}": expect(OPERATOR, fields={"act": "test"}, found=False),
+    "GET /audit": expect(OPERATOR),
+    "GET /downloads": expect(OPERATOR),
+    "GET /mails": expect(OPERATOR),
+    "POST /mails/again": expect(OPERATOR, found=False),
+    "GET /notice": expect(OPERATOR),
+    "POST /notice": expect(OPERATOR),
+    "POST /notice/clear": expect(OPERATOR),
+    "GET /rules": expect(OPERATOR),
+    "POST /rules/new": expect(OPERATOR),
+    "POST /rules/remove": expect(OPERATOR, found=False),
+    "GET /upstream": expect(OPERATOR, found=False),
+    "POST /upstream": expect(OPERATOR, found=False),
+    "POST /upstream/test": expect(OPERATOR, found=False),
+    "GET /vendors": expect(OPERATOR),
+    "GET /sources": expect(OPERATOR),
+    "POST /sources": expect(OPERATOR),
+    "POST /sources/remove": expect(OPERATOR),
+    "POST /sources/evict": expect(OPERATOR),
+    "POST /vendors": expect(OPERATOR),
+    "GET /vendors/{name}": expect(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}": expect(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}/test": expect(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}/remove": expect(OPERATOR, found=False),
 }
 PAGES |= _below("/admin", ADMINISTRATION)

@@ -37,7 +37,7 @@ from tests.hexhub.permission_matrix.probe import (
 from tests.hexhub.permission_matrix.requests import (
     all_requests,
     in_process,
-    is_let_in,
+    is_authorized,
     with_input,
 )
 from tests.hexhub.permission_matrix.routes import API_AGAIN, no_one
@@ -185,44 +185,46 @@ def mode(request, world):
 
 async def reads(world):
     """Yield valid requests for the planted content."""
-    for asked in all_requests():
+    for request in all_requests():
         path = {
-            name: value.replace("1.0.0", VERSION) for name, value in asked.expected.path.items()
+            name: value.replace("1.0.0", VERSION) for name, value in request.expected.path.items()
         }
-        id = next(id for prefix, id in world.ids.items() if asked.pattern.startswith(prefix))
+        id = next(id for prefix, id in world.ids.items() if request.pattern.startswith(prefix))
         path = {"version": VERSION, "range": RANGE, "id": id} | path
-        asked = with_input(asked, path=path)
-        if asked.site == "admin":
+        request = with_input(request, path=path)
+        if request.site == "admin":
             name = {"users": "boss", "issuers": "ci", "upstreams": "vendor"}.get(
-                asked.pattern.split("/")[3], "sec"
+                request.pattern.split("/")[3], "sec"
             )
             path |= {"name": name, "package": "sec", "check": "live"}
-            asked = with_input(asked, path=path, query="?org=acme&repository=acme&package=sec")
-        if asked.again and asked.site == "api":
+            request = with_input(request, path=path, query="?org=acme&repository=acme&package=sec")
+        if request.again and request.site == "api":
             continue  # the same handler and pipeline, without /api
-        if asked.method == "GET" and asked.pattern not in NEED_PREPARATION:
-            for url in URLS.get(asked.pattern, [None]):
-                yield replace(asked, url=url)
-            if asked.site in ("repository", "docs") and re.search("/(repos|git)/", asked.pattern):
-                public = asked.path.replace("/acme/", "/hexpm/").replace("/sec", "/pub")
+        if request.method == "GET" and request.pattern not in NEED_PREPARATION:
+            for url in URLS.get(request.pattern, [None]):
+                yield replace(request, url=url)
+            if request.site in ("repository", "docs") and re.search(
+                "/(repos|git)/", request.pattern
+            ):
+                public = request.path.replace("/acme/", "/hexpm/").replace("/sec", "/pub")
                 if "/policies/" not in public:
-                    yield replace(asked, url=public)
-        elif asked.method == "POST" and asked.pattern.startswith("/mcp"):
+                    yield replace(request, url=public)
+        elif request.method == "POST" and request.pattern.startswith("/mcp"):
             for tool in TOOLS:
                 for arguments in TOOL_CALLS[tool]:
                     call = {
                         "method": "tools/call",
                         "params": {"name": tool, "arguments": arguments},
                     }
-                    yield with_input(asked, value=asked.expected.value | call)
-        elif asked.pattern == "/api/check":
+                    yield with_input(request, value=request.expected.value | call)
+        elif request.pattern == "/api/check":
             for format in ("text", "json", "sarif"):
-                yield with_input(asked, data=LOCK, query=f"?format={format}")
-        elif asked.pattern.endswith("/git-upload-pack"):
+                yield with_input(request, data=LOCK, query=f"?format={format}")
+        elif request.pattern.endswith("/git-upload-pack"):
             for remote in ("/git/hexpm/pub", "/git/acme/sec"):
                 refs = await world.boss("GET", f"{remote}/info/refs?service=git-upload-pack")
                 commit = re.findall(rb"([0-9a-f]{40}) HEAD", refs.body)[0]
-                fetch = with_input(asked, data=b"0032want %b\n00000009done\n" % commit)
+                fetch = with_input(request, data=b"0032want %b\n00000009done\n" % commit)
                 yield replace(fetch, url=f"{remote}/git-upload-pack")
 
 
@@ -232,26 +234,26 @@ def succeeded(response):
 
 async def test_reads_show_only_what_the_caller_may_know(world, mode):
     problems, shown = [], set()
-    async for asked in reads(world):
-        title = f"{asked} {asked.path} {asked.expected.value or ''}"
+    async for requested in reads(world):
+        title = f"{requested} {requested.path} {requested.expected.value or ''}"
         # The control comes first, so that a response that it leaves in a cache is found.
-        if control := control_of(world, asked):
-            response, found = await read(world, asked, control)
+        if control := control_of(world, requested):
+            response, found = await read(world, requested, control)
             shown |= found
             if not succeeded(response):
                 problems.append(f"{title}: the control got {response.status} {response.body[:90]}")
-        for caller in callers_of(world, asked):
-            _, found = await read(world, asked, caller)
+        for caller in callers_of(world, requested):
+            _, found = await read(world, requested, caller)
             if leaked := [each for each in found if not may_know(caller, mode, each)]:
                 problems.append(f"{title}: {caller.name} saw {leaked}")
     assert not problems, "\n".join(problems)
     assert shown == PLANTED - {hidden_content.WEBHOOK_PATH}
 
 
-def needs_step(asked):
-    if asked.method == "GET" and asked.pattern in NEED_PREPARATION:
+def needs_step(requested):
+    if requested.method == "GET" and requested.pattern in NEED_PREPARATION:
         return True
-    return not asked.again and (asked.method != "GET" or asked.expected.who is no_one)
+    return not requested.again and (requested.method != "GET" or requested.expected.who is no_one)
 
 
 async def test_valid_changes_are_refused_and_show_nothing(tmp_path):
@@ -274,23 +276,23 @@ async def test_valid_changes_are_refused_and_show_nothing(tmp_path):
 
 async def test_disabled_routes_and_wider_requests_are_refused(world, mode):
     problems = []
-    for asked in all_requests():
-        is_selected = asked.expected.who is no_one or asked.expected in API_AGAIN.values()
-        if asked.method == "GET" or asked.again or not is_selected:
+    for request in all_requests():
+        is_selected = request.expected.who is no_one or request.expected in API_AGAIN.values()
+        if request.method == "GET" or request.again or not is_selected:
             continue
-        for caller in callers_of(world, asked):
-            if caller in world.outsiders or asked.expected.who(caller):
+        for caller in callers_of(world, request):
+            if caller in world.outsiders or request.expected.who(caller):
                 continue
-            response, found = await read(world, asked, caller)
+            response, found = await read(world, request, caller)
             leaked = [each for each in found if not may_know(caller, mode, each)]
-            if leaked or is_let_in(asked, response, wanted=False):
-                problems.append(f"{asked}: {caller.name} got {response.status} {leaked}")
+            if leaked or is_authorized(request, response, wanted=False):
+                problems.append(f"{request}: {caller.name} got {response.status} {leaked}")
     assert not problems, "\n".join(problems)
 
 
 async def test_another_organizations_project_shows_no_private_package(world):
     (stranger,), project = named(world.callers, ["key of stranger"]), "/api/orgs/other/projects/app"
-    ask, headers = world.site.ask, stranger.headers
+    ask, headers = world.site.send_request, stranger.headers
     upload = await ask("PUT", f"{project}/lock", headers, data=LOCK)
     views = [await ask("GET", project + view, headers) for view in ("", "/sbom")]
     assert all(map(succeeded, views))

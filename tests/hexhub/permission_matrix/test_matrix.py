@@ -17,10 +17,10 @@ from tests.hexhub.permission_matrix import admin_routes, routes
 from tests.hexhub.permission_matrix.callers import Caller, Site, World
 from tests.hexhub.permission_matrix.requests import (
     LIMITS,
-    Asked,
+    MatrixRequest,
     all_requests,
     in_process,
-    is_let_in,
+    is_authorized,
     send_request,
     table_of,
 )
@@ -91,8 +91,8 @@ async def world(
 ) -> AsyncIterator[World]:
     """A hub with every caller; in the short run one in this process."""
     folder = tmp_path_factory.mktemp("matrix")
-    made = in_process(folder) if request.param == "here" else _cluster(folder, *request.param)
-    async with made as found:
+    created = in_process(folder) if request.param == "here" else _cluster(folder, *request.param)
+    async with created as found:
         yield found
 
 
@@ -102,31 +102,33 @@ async def test_each_caller_can_access_exactly_its_permitted_routes(
 ) -> None:
     both_addresses = "[node]" in request.node.name
     differences: list[str] = []
-    for asked in all_requests():
-        if asked.again and not both_addresses:
+    for matrix_request in all_requests():
+        if matrix_request.again and not both_addresses:
             continue  # the same handler at another address
-        callers = world.browsers if asked.site == "pages" else world.callers
-        if asked.site == "admin":
+        callers = world.browsers if matrix_request.site == "pages" else world.callers
+        if matrix_request.site == "admin":
             callers = [*callers, *(each for each in world.browsers if each.name == "operator")]
-        if asked.site == "docs":
+        if matrix_request.site == "docs":
             callers = [*callers, *world.browsers]
-        callers = [caller for caller in callers if asked.expected.tried_by(caller)]
-        if asked.expected.again is None:
-            found = await asyncio.gather(*(_difference(world, asked, each) for each in callers))
+        callers = [caller for caller in callers if matrix_request.expected.tried_by(caller)]
+        if matrix_request.expected.again is None:
+            found = await asyncio.gather(
+                *(_difference(world, matrix_request, each) for each in callers)
+            )
         else:  # what one has changed is put back before the next one asks
-            found = [await _difference(world, asked, each) for each in callers]
+            found = [await _difference(world, matrix_request, each) for each in callers]
         differences += filter(None, found)
     assert not differences, "\n".join(differences)
 
 
-async def _difference(world: World, asked: Asked, caller: Caller) -> str | None:
+async def _difference(world: World, request: MatrixRequest, caller: Caller) -> str | None:
     """Ask as this caller; what is not as it should be."""
-    answer = await send_request(world, asked, caller)
-    assert answer.status < 500 or answer.status == 503, (asked, caller, answer)
-    wanted = asked.expected.who(caller)
-    if answer.status < 400 and wanted and asked.expected.again is not None:
-        await asked.expected.again(world, caller)
-    if is_let_in(asked, answer, wanted=wanted) == wanted:
+    response = await send_request(world, request, caller)
+    assert response.status < 500 or response.status == 503, (request, caller, response)
+    wanted = request.expected.who(caller)
+    if response.status < 400 and wanted and request.expected.again is not None:
+        await request.expected.again(world, caller)
+    if is_authorized(request, response, wanted=wanted) == wanted:
         return None
-    may, got = "may" if wanted else "may not", f"{answer.status} {answer.location}".rstrip()
-    return f"{asked}: {caller.name} {may}, and got {got}"
+    may, got = "may" if wanted else "may not", f"{response.status} {response.location}".rstrip()
+    return f"{request}: {caller.name} {may}, and got {got}"

@@ -46,11 +46,11 @@ EXEMPT_ROUTES = {route.strip() for routes in EXEMPT.values() for route in routes
 }
 
 
-def authorized_user(world, asked):
+def authorized_user(world, requested):
     """A user whom only the missing second factor can stop."""
-    callers = world.browsers if asked.site == "pages" else world.callers
+    callers = world.browsers if requested.site == "pages" else world.callers
     users = [each for each in callers if each.person in ("boss", "operator") and each.alive]
-    return next(filter(asked.expected.who, users), users[0])
+    return next(filter(requested.expected.who, users), users[0])
 
 
 def demands_enrollment(response):
@@ -72,29 +72,33 @@ async def test_every_change_requires_enrollment(tmp_path):
         hub = world.hub.hub
         hub.access_settings.require_two_factor = True
         applied, admitted = hub.store.applied, []
-        for asked in guarded:
-            response = await send_request(world, asked, authorized_user(world, asked))
+        for requested in guarded:
+            response = await send_request(world, requested, authorized_user(world, requested))
             if not demands_enrollment(response):
-                admitted.append(str(asked))
+                admitted.append(str(requested))
         assert (admitted, hub.store.applied) == ([], applied)
 
-        for asked in changes:
-            if str(asked) in EXEMPT_ROUTES:
-                response = await send_request(world, asked, await new_credential(world, asked))
-                assert not demands_enrollment(response), asked
+        for requested in changes:
+            if str(requested) in EXEMPT_ROUTES:
+                response = await send_request(
+                    world, requested, await new_credential(world, requested)
+                )
+                assert not demands_enrollment(response), requested
 
         for name in ("boss", "operator"):
             await second_factor(world.hub, name)
-        for asked in guarded:
-            caller = authorized_user(world, asked)
-            if asked.expected.tried_by(caller):
-                assert not demands_enrollment(await send_request(world, asked, caller)), asked
+        for requested in guarded:
+            caller = authorized_user(world, requested)
+            if requested.expected.tried_by(caller):
+                assert not demands_enrollment(await send_request(world, requested, caller)), (
+                    requested
+                )
 
 
-async def new_credential(world, asked):
+async def new_credential(world, requested):
     """An exempt route may revoke the credential that calls it."""
-    if asked.site == "admin":
-        return authorized_user(world, asked)
-    if asked.site == "pages":
+    if requested.site == "admin":
+        return authorized_user(world, requested)
+    if requested.site == "pages":
         return await world.sign_in("writer")
     return Caller("writer", {"Authorization": await world.key("writer", "api")})

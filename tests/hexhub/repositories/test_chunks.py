@@ -115,9 +115,9 @@ async def test_registry_lists_are_complete_and_independent_of_their_history(
             "versions": wire.decode_versions,
         }
         for path, read in decode.items():
-            made = body(chunks, path)
-            assert made == body(fresh, path)
-            payload = wire.unseal(made, KEY.public_key(), size_max=SIZE_MAX)
+            archive_bytes = body(chunks, path)
+            assert archive_bytes == body(fresh, path)
+            payload = wire.unseal(archive_bytes, KEY.public_key(), size_max=SIZE_MAX)
             entries = chunks.entries(path)
             assert payload == wire.join((entries[name] for name in sorted(here)), PUBLIC)
             found = read(payload)

@@ -29,8 +29,10 @@ async def rule(
     repository: str = "acme",
 ) -> None:
     """Switch a rule on."""
-    made = release_rules.build_rule(kind, pattern, requirement, value, hub.hub.now(), repository)
-    await hub.hub.store.transact(release_rules.add, OPERATOR, made)
+    new_rule = release_rules.build_rule(
+        kind, pattern, requirement, value, hub.hub.now(), repository
+    )
+    await hub.hub.store.transact(release_rules.add, OPERATOR, new_rule)
 
 
 @pytest.fixture
@@ -38,8 +40,8 @@ async def acme(hub: TestHub, mara: Person) -> TestHub:
     """A hub where `acme` has core 1.0.0 and 1.1.0 and ui 1.0.0, and a public core 1.0.0."""
     await hub.organization("acme", mara)
     for name, version in (("core", "1.0.0"), ("core", "1.1.0"), ("ui", "1.0.0")):
-        answer = await mara.publish(package(name, version), repository="acme")
-        assert answer.status == 201
+        response = await mara.publish(package(name, version), repository="acme")
+        assert response.status == 201
     assert (await mara.publish(package("open"))).status == 201
     return hub
 
@@ -62,14 +64,14 @@ async def test_a_refused_release_is_403_and_no_longer_in_the_registry(
     assert (await mara.get(path)).status == 200
     assert await of_core(acme, mara, base) == ["1.0.0", "1.1.0"]
     await rule(acme, "deny", "core", "> 1.0.0")
-    for answer in (
+    for response in (
         await mara.get(path),
         await mara.head(path),
         await mara.get(path, range="bytes=0-9"),
         await mara.get(path, if_none_match="*"),
     ):
-        assert answer.status == 403
-        assert "deny core > 1.0.0" in answer.headers["X-Hex-Message"]
+        assert response.status == 403
+        assert "deny core > 1.0.0" in response.headers["X-Hex-Message"]
     assert (await mara.get(f"{base}/repos/acme/tarballs/core-1.0.0.tar")).status == 200
     assert await of_core(acme, mara, base) == ["1.0.0"]
     assert await listed(acme, mara, base) == {"core": ("1.0.0",), "ui": ("1.0.0",)}
@@ -78,16 +80,16 @@ async def test_a_refused_release_is_403_and_no_longer_in_the_registry(
 async def test_a_rule_reveals_nothing_to_anonymous_callers(acme: TestHub) -> None:
     await rule(acme, "deny", "*")
     for path in ("packages/core", "tarballs/core-1.0.0.tar", "versions"):
-        answer = await acme.nobody.get(f"/repos/acme/{path}")
-        assert (answer.status, "X-Hex-Message" in answer.headers) == (404, False)
+        response = await acme.nobody.get(f"/repos/acme/{path}")
+        assert (response.status, "X-Hex-Message" in response.headers) == (404, False)
 
 
 async def test_a_package_without_a_release_left_is_403_and_in_no_list(
     acme: TestHub, mara: Person
 ) -> None:
     await rule(acme, "deny", "core")
-    answer = await mara.get("/repos/acme/packages/core")
-    assert (answer.status, "deny core" in answer.headers["X-Hex-Message"]) == (403, True)
+    response = await mara.get("/repos/acme/packages/core")
+    assert (response.status, "deny core" in response.headers["X-Hex-Message"]) == (403, True)
     assert await listed(acme, mara) == {"ui": ("1.0.0",)}
     found = await names(acme, repository="acme", reader=mara)
     assert list(found) == ["ui"]
@@ -144,8 +146,8 @@ async def test_a_license_blocks_only_its_own_release(acme: TestHub, mara: Person
     await mara.publish(package("ui", "1.1.0", licenses=["AGPLv3"]), repository="acme")
     await rule(acme, "licence", value="deny AGPL-*")
     assert (await listed(acme, mara))["ui"] == ("1.0.0",)
-    answer = await mara.get("/repos/acme/tarballs/ui-1.1.0.tar")
-    assert (answer.status, "AGPL-3.0-only" in answer.headers["X-Hex-Message"]) == (403, True)
+    response = await mara.get("/repos/acme/tarballs/ui-1.1.0.tar")
+    assert (response.status, "AGPL-3.0-only" in response.headers["X-Hex-Message"]) == (403, True)
     await mara.publish(package("ui", "1.2.0", licenses=["MIT"]), repository="acme")
     assert (await listed(acme, mara))["ui"] == ("1.0.0", "1.2.0")
 
@@ -190,8 +192,8 @@ async def test_the_admin_page_adds_explains_and_removes_repository_rules(acme: T
     await acme.user("root", password="a good password", admin=True)
     root = Browser(acme)
     await root.sign_in("root", "a good password")
-    made = {"kind": "deny", "pattern": "core", "repository": "acme"}
-    await root.send("/admin/rules", "/admin/rules/new", **made)
+    fields = {"kind": "deny", "pattern": "core", "repository": "acme"}
+    await root.send("/admin/rules", "/admin/rules/new", **fields)
     with acme.hub.store.view() as view:
         (found,) = release_rules.list_all(view)
     assert (found.repository, found.id) == ("acme", "deny core")

@@ -121,11 +121,11 @@ async def _listed(hub: TestHub, body: bytes, path: str) -> set[str]:
 
 @pytest.mark.release
 async def test_concurrent_requests_share_one_list_build(large: TestHub, gate: Gate) -> None:
-    asked = [asyncio.create_task(large.nobody.get("/names")) for _ in range(8)]
+    requests = [asyncio.create_task(large.nobody.get("/names")) for _ in range(8)]
     await gate.wait()
     gate.open.set()
-    answers = await asyncio.gather(*asked)
-    assert {answer.status for answer in answers} == {200}
+    answers = await asyncio.gather(*requests)
+    assert {response.status for response in answers} == {200}
     assert gate.sealed == 1
 
 
@@ -244,7 +244,7 @@ async def test_a_publish_invalidates_only_the_affected_resources(
         )
     }
     await mara.publish(package("acorn", "1.1.0"))
-    same = {where: await own.get(*where) is kept for where, kept in before.items()}
+    same = {where: await own.get(*where) is retained for where, retained in before.items()}
     assert same == {
         (PUBLIC, "packages/acorn"): False,
         (PUBLIC, "packages/plug"): True,

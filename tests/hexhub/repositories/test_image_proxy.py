@@ -19,7 +19,7 @@ PNG = b"\x89PNG\r\n\x1a\n" + bytes(100)
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><text>passing</text></svg>'
 
 
-class Elsewhere:
+class ImageHost:
     """A web server of somebody else, on loopback."""
 
     def __init__(self) -> None:
@@ -53,14 +53,14 @@ class Elsewhere:
 
 
 @pytest.fixture
-async def elsewhere() -> AsyncIterator[Elsewhere]:
-    made = Elsewhere()
-    runner = web.ServerRunner(web.Server(made.answer))
+async def image_host() -> AsyncIterator[ImageHost]:
+    instance = ImageHost()
+    runner = web.ServerRunner(web.Server(instance.answer))
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0)
     await site.start()
-    made.port = site.port
-    yield made
+    instance.port = site.port
+    yield instance
     await runner.cleanup()
 
 
@@ -77,30 +77,30 @@ def clock() -> Clock:
 
 
 @pytest.fixture
-async def fetcher(elsewhere: Elsewhere, clock: Clock) -> AsyncIterator[ImageProxy]:
+async def fetcher(image_host: ImageHost, clock: Clock) -> AsyncIterator[ImageProxy]:
     """One for which loopback is a public network."""
-    made = ImageProxy(
+    instance = ImageProxy(
         clock,
         enabled=True,
         user_agent="test",
         allowed=lambda address: address == "127.0.0.1",
-        ports=(elsewhere.port, 80),
+        ports=(image_host.port, 80),
     )
-    yield made
-    await made.close()
+    yield instance
+    await instance.close()
 
 
 async def test_an_image_is_fetched_once_and_cached(
-    fetcher: ImageProxy, elsewhere: Elsewhere
+    fetcher: ImageProxy, image_host: ImageHost
 ) -> None:
-    found = await asyncio.gather(*(fetcher.get(f"{elsewhere.url}/a.png") for _ in range(5)))
+    found = await asyncio.gather(*(fetcher.get(f"{image_host.url}/a.png") for _ in range(5)))
     assert {each.body for each in found} == {PNG}
     assert found[0].content_type == "image/png"
-    await fetcher.get(f"{elsewhere.url}/a.png")
-    assert elsewhere.asked["/a.png"] == 1
-    assert (await fetcher.get(f"{elsewhere.url}/badge.svg")).content_type == "image/svg+xml"
-    assert (await fetcher.get(f"{elsewhere.url}/moved.png")).body == PNG
-    assert not {"Cookie", "Authorization", "Referer"} & set(elsewhere.headers)
+    await fetcher.get(f"{image_host.url}/a.png")
+    assert image_host.asked["/a.png"] == 1
+    assert (await fetcher.get(f"{image_host.url}/badge.svg")).content_type == "image/svg+xml"
+    assert (await fetcher.get(f"{image_host.url}/moved.png")).body == PNG
+    assert not {"Cookie", "Authorization", "Referer"} & set(image_host.headers)
 
 
 @pytest.mark.parametrize(
@@ -116,25 +116,25 @@ async def test_an_image_is_fetched_once_and_cached(
     ],
 )
 async def test_an_invalid_image_is_rejected_and_the_failure_is_cached(
-    fetcher: ImageProxy, elsewhere: Elsewhere, path: str
+    fetcher: ImageProxy, image_host: ImageHost, path: str
 ) -> None:
     with pytest.raises(NotFound):
-        await fetcher.get(elsewhere.url + path)
-    asked = elsewhere.asked[path]
-    assert asked >= 1
+        await fetcher.get(image_host.url + path)
+    request_count = image_host.asked[path]
+    assert request_count >= 1
     with pytest.raises(NotFound):
-        await fetcher.get(elsewhere.url + path)
-    assert elsewhere.asked[path] == asked
+        await fetcher.get(image_host.url + path)
+    assert image_host.asked[path] == request_count
 
 
 async def test_a_cached_image_is_served_after_its_origin_deletes_it(
-    fetcher: ImageProxy, elsewhere: Elsewhere, clock: Clock
+    fetcher: ImageProxy, image_host: ImageHost, clock: Clock
 ) -> None:
-    await fetcher.get(f"{elsewhere.url}/a.png")
-    del elsewhere.answers["/a.png"]
+    await fetcher.get(f"{image_host.url}/a.png")
+    del image_host.answers["/a.png"]
     clock.ahead = timedelta(hours=2)
-    assert (await fetcher.get(f"{elsewhere.url}/a.png")).body == PNG
-    assert elsewhere.asked["/a.png"] == 2
+    assert (await fetcher.get(f"{image_host.url}/a.png")).body == PNG
+    assert image_host.asked["/a.png"] == 2
 
 
 @pytest.fixture
@@ -144,14 +144,14 @@ def little_memory(monkeypatch):
 
 @pytest.mark.usefixtures("little_memory")
 async def test_the_image_cache_evicts_its_oldest_entries(
-    fetcher: ImageProxy, elsewhere: Elsewhere
+    fetcher: ImageProxy, image_host: ImageHost
 ) -> None:
     for number in range(4):
-        await fetcher.get(f"{elsewhere.url}/a.png?{number}")
-    await fetcher.get(f"{elsewhere.url}/a.png?3")
-    assert elsewhere.asked["/a.png"] == 4
-    await fetcher.get(f"{elsewhere.url}/a.png?0")
-    assert elsewhere.asked["/a.png"] == 5
+        await fetcher.get(f"{image_host.url}/a.png?{number}")
+    await fetcher.get(f"{image_host.url}/a.png?3")
+    assert image_host.asked["/a.png"] == 4
+    await fetcher.get(f"{image_host.url}/a.png?0")
+    assert image_host.asked["/a.png"] == 5
 
 
 @pytest.mark.parametrize(
@@ -174,47 +174,47 @@ async def test_the_image_cache_evicts_its_oldest_entries(
     ],
 )
 async def test_disallowed_urls_and_redirects_are_not_fetched(
-    fetcher: ImageProxy, elsewhere: Elsewhere, address: str
+    fetcher: ImageProxy, image_host: ImageHost, address: str
 ) -> None:
-    port = str(elsewhere.port)
+    port = str(image_host.port)
     address = address.replace("{here}", f"127.0.0.1:{port}").replace("{port}", port)
     with pytest.raises(NotFound):
         await fetcher.get(address.replace("{host}", "127.0.0.1"))
-    elsewhere.redirects["/away.png"] = address
+    image_host.redirects["/away.png"] = address
     with pytest.raises(NotFound):
-        await fetcher.get(f"{elsewhere.url}/away.png")
-    assert set(elsewhere.asked) == {"/away.png"}
+        await fetcher.get(f"{image_host.url}/away.png")
+    assert set(image_host.asked) == {"/away.png"}
 
 
-async def test_loopback_addresses_are_not_fetched(elsewhere: Elsewhere, clock: Clock) -> None:
-    made = ImageProxy(clock, enabled=True, user_agent="test", ports=(elsewhere.port,))
+async def test_loopback_addresses_are_not_fetched(image_host: ImageHost, clock: Clock) -> None:
+    instance = ImageProxy(clock, enabled=True, user_agent="test", ports=(image_host.port,))
     for host in ("127.0.0.1", "localhost", "127.1", "0.0.0.0", "[::]"):
         with pytest.raises(NotFound):
-            await made.get(f"http://{host}:{elsewhere.port}/a.png")
-    await made.close()
-    assert not elsewhere.asked
+            await instance.get(f"http://{host}:{image_host.port}/a.png")
+    await instance.close()
+    assert not image_host.asked
 
 
-async def test_a_disabled_image_proxy_sends_no_request(elsewhere: Elsewhere, clock: Clock) -> None:
-    made = ImageProxy(
-        clock, enabled=False, user_agent="test", allowed=lambda _: True, ports=(elsewhere.port,)
+async def test_a_disabled_image_proxy_sends_no_request(image_host: ImageHost, clock: Clock) -> None:
+    instance = ImageProxy(
+        clock, enabled=False, user_agent="test", allowed=lambda _: True, ports=(image_host.port,)
     )
     with pytest.raises(NotFound):
-        await made.get(f"{elsewhere.url}/a.png")
-    await made.close()
-    assert not elsewhere.asked
+        await instance.get(f"{image_host.url}/a.png")
+    await instance.close()
+    assert not image_host.asked
 
 
 async def test_a_proxy_is_used_where_the_environment_names_one(
-    fetcher: ImageProxy, elsewhere: Elsewhere, monkeypatch: pytest.MonkeyPatch
+    fetcher: ImageProxy, image_host: ImageHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The proxy may know names that this machine does not; names of this network stay refused."""
-    monkeypatch.setenv("http_proxy", elsewhere.url)
+    monkeypatch.setenv("http_proxy", image_host.url)
     assert (await fetcher.get("http://pictures.invalid/a.png")).body == PNG
-    assert elsewhere.headers["Host"] == "pictures.invalid"
+    assert image_host.headers["Host"] == "pictures.invalid"
     with pytest.raises(NotFound):
         await fetcher.get("http://127.0.0.2/a.png")
-    assert sum(elsewhere.asked.values()) == 1
+    assert sum(image_host.asked.values()) == 1
 
 
 @pytest.mark.parametrize(

@@ -13,13 +13,13 @@ from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
 
-async def judged(pair: Pair, lock: bytes) -> dict[str, list[str]]:
+async def findings_by_package(pair: Pair, lock: bytes) -> dict[str, list[str]]:
     """`kind id` of each finding, by package."""
-    answer = await pair.hub.nobody.post("/api/check", data=lock)
-    assert answer.status == 200, answer.body
+    response = await pair.hub.nobody.post("/api/check", data=lock)
+    assert response.status == 200, response.body
     return {
         each["package"]: [f"{one['kind']} {one['id']}" for one in each["reasons"]]
-        for each in answer.value["findings"]
+        for each in response.value["findings"]
     }
 
 
@@ -27,12 +27,12 @@ async def test_the_check_reports_findings_for_upstream_packages(pair: Pair) -> N
     for version in ("1.0.0", "1.1.0"):
         await pair.publish("pine", version)
     lock = mix_lock({"pine": "1.0.0", "nowhere": "1.0.0"})
-    assert await judged(pair, lock) == {"nowhere": ["unknown missing"]}
+    assert await findings_by_package(pair, lock) == {"nowhere": ["unknown missing"]}
 
     rule = release_rules.build_rule("deny", "pine", "< 1.1.0", None, pair.hub.hub.now())
     await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
-    answer = await pair.hub.nobody.post("/api/check", data=lock)
-    (pine,) = [each for each in answer.value["findings"] if each["package"] == "pine"]
+    response = await pair.hub.nobody.post("/api/check", data=lock)
+    (pine,) = [each for each in response.value["findings"] if each["package"] == "pine"]
     assert pine["reasons"][0]["kind"] == "rule"
     assert pine["clean_version"] == "1.1.0"
 
@@ -51,9 +51,11 @@ async def test_an_outage_makes_the_check_incomplete(pair):
         "fail=low&allow_incomplete=true": 200,
         "": 200,
     }.items():
-        answer = await gate(pair, lock, query)
-        assert (answer.status, answer.value["outcome"]) == (status, "incomplete")
-        assert [each["reason"] for each in answer.value["not_checked"]] == ["upstream_unavailable"]
+        response = await gate(pair, lock, query)
+        assert (response.status, response.value["outcome"]) == (status, "incomplete")
+        assert [each["reason"] for each in response.value["not_checked"]] == [
+            "upstream_unavailable"
+        ]
     text = await gate(pair, lock, "fail=low&format=text")
     assert (text.status, text.body[:23]) == (503, b"The check is incomplete")
     assert b'"executionSuccessful":false' in (await gate(pair, lock, "format=sarif")).body
@@ -66,7 +68,7 @@ async def test_stored_advisories_and_deny_rules_apply_during_an_outage(pair):
         rule = release_rules.parse_rule(line, pair.hub.hub.now())
         await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     lock = {"acorn": "1.0.0", "pine": "1.0.0", "elm": "1.0.0"}
-    assert await judged(pair, mix_lock(lock)) == {
+    assert await findings_by_package(pair, mix_lock(lock)) == {
         "acorn": ["advisory EEF-CVE-2026-0001"],
         "pine": ["rule deny pine"],
     }
@@ -123,6 +125,6 @@ async def test_cached_advisories_fail_an_incomplete_check(pair, cause):
         pair.hub.timings.lock_check_s = 0
     else:
         pair.between.fault = cause
-    answer = await gate(pair, {"acorn": "1.0.0"}, "fail=high&allow_incomplete=true")
-    assert [each["reason"] for each in answer.value["not_checked"]] == ["upstream_unavailable"]
-    assert answer.status == 422
+    response = await gate(pair, {"acorn": "1.0.0"}, "fail=high&allow_incomplete=true")
+    assert [each["reason"] for each in response.value["not_checked"]] == ["upstream_unavailable"]
+    assert response.status == 422

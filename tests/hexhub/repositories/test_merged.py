@@ -16,9 +16,9 @@ async def read(pair: Pair, path: str) -> bytes:
     """The payload of a resource, which must be signed by the mirroring hub."""
     key = load_pem_public_key((await pair.get("/public_key")).body)
     assert isinstance(key, RSAPublicKey)
-    answer = await pair.get(path)
-    assert answer.status == 200, answer.body
-    return wire.unseal(answer.body, key, size_max=1_000_000)
+    response = await pair.get(path)
+    assert response.status == 200, response.body
+    return wire.unseal(response.body, key, size_max=1_000_000)
 
 
 async def test_names_and_versions_are_the_union_under_our_signature(pair: Pair) -> None:

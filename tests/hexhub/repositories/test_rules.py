@@ -30,30 +30,30 @@ async def rule(
 ) -> None:
     """Switch a rule on."""
     hub = pair.hub.hub
-    made = release_rules.build_rule(kind, pattern, requirement, value, hub.now())
-    await hub.store.transact(release_rules.add, OPERATOR, made)
+    new_rule = release_rules.build_rule(kind, pattern, requirement, value, hub.now())
+    await hub.store.transact(release_rules.add, OPERATOR, new_rule)
 
 
 @pytest.mark.parametrize("base", FACES)
-@pytest.mark.parametrize("kept", [True, False], ids=["kept", "not kept"])
+@pytest.mark.parametrize("is_cached", [True, False], ids=["kept", "not kept"])
 async def test_every_request_for_a_blocked_release_is_403_and_names_the_rule(
-    pair: Pair, base: str, kept: bool
+    pair: Pair, base: str, is_cached: bool
 ) -> None:
     await pair.publish("pine", "1.0.0")
     path = f"{base}/tarballs/pine-1.0.0.tar"
-    if kept:
+    if is_cached:
         assert (await pair.get(path)).status == 200
     await rule(pair, "deny", "pine", "< 2.0.0")
-    for answer in (
+    for response in (
         await pair.get(path),
         await pair.get(path, range="bytes=0-9"),
         await pair.hub.nobody.request("HEAD", path),
         await pair.get(path, if_none_match="*"),
         await pair.get(path.replace("/tarballs", "//tarballs")),
     ):
-        assert answer.status == 403
-        assert "deny pine < 2.0.0" in answer.headers["X-Hex-Message"]
-        assert answer.headers["X-Hex-Message"].endswith('";level=warn')
+        assert response.status == 403
+        assert "deny pine < 2.0.0" in response.headers["X-Hex-Message"]
+        assert response.headers["X-Hex-Message"].endswith('";level=warn')
 
 
 async def test_the_merged_repository_omits_blocked_releases(pair: Pair) -> None:
@@ -71,9 +71,9 @@ async def test_the_merged_repository_omits_blocked_releases(pair: Pair) -> None:
 async def test_a_fully_blocked_package_is_403_in_the_merged_repository(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await rule(pair, "deny", "pine")
-    answer = await pair.get("/repo/packages/pine")
-    assert answer.status == 403
-    assert "deny pine" in answer.headers["X-Hex-Message"]
+    response = await pair.get("/repo/packages/pine")
+    assert response.status == 403
+    assert "deny pine" in response.headers["X-Hex-Message"]
     assert wire.decode_names(await read(pair, "/repo/names")).packages == ()
 
 
@@ -114,10 +114,10 @@ async def test_a_locally_imported_advisory_blocks_an_upstream_release(pair: Pair
         "package": {"ecosystem": "Hex", "name": "pine"},
         "ranges": [{"type": "SEMVER", "events": events}],
     }
-    told = osv.read(advisory(affected=[about]))
-    await hub.store.transact(advisories.put, OPERATOR, [told], hub.now())
+    entry = osv.read(advisory(affected=[about]))
+    await hub.store.transact(advisories.put, OPERATOR, [entry], hub.now())
     refused = await pair.get("/tarballs/pine-1.0.0.tar")
-    assert (refused.status, told.id in refused.headers["X-Hex-Message"]) == (403, True)
+    assert (refused.status, entry.id in refused.headers["X-Hex-Message"]) == (403, True)
     assert (await pair.get("/tarballs/pine-1.1.0.tar")).status == 200
     found = wire.decode_package(await read(pair, "/repo/packages/pine"))
     assert [release.version for release in found.releases] == ["1.1.0"]
@@ -127,8 +127,8 @@ async def test_a_locally_imported_advisory_blocks_an_upstream_release(pair: Pair
 async def test_rules_fail_closed_when_nothing_is_known_of_a_release(pair: Pair) -> None:
     await rule(pair, "cooldown", value="7d")
     pair.between.fault = "503"
-    answer = await pair.get("/tarballs/pine-1.0.0.tar")
-    assert answer.status in (403, 503)
+    response = await pair.get("/tarballs/pine-1.0.0.tar")
+    assert response.status in (403, 503)
 
 
 async def test_mirror_rules_do_not_apply_to_hosted_packages(pair: Pair) -> None:
@@ -163,9 +163,9 @@ async def test_a_license_rule_blocks_an_upstream_release_on_every_route(pair: Pa
         "/tarballs/pine-1.0.0.tar",
         "/repo/tarballs/pine-1.0.0.tar",
     ):
-        answer = await pair.get(path)
-        assert answer.status == 403
-        assert "license deny AGPL-*" in answer.headers["X-Hex-Message"]
+        response = await pair.get(path)
+        assert response.status == 403
+        assert "license deny AGPL-*" in response.headers["X-Hex-Message"]
     for path in ("/repo/packages/oak", "/tarballs/oak-1.0.0.tar"):
         assert (await pair.get(path)).status == 200
     found = await rule_verdicts.evaluate_release(pair.hub.hub, "hexpm", "oak", "1.0.0")

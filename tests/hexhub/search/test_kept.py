@@ -19,11 +19,11 @@ from tests.support.polling import eventually
 async def document(pair: Pair, name: str, version: str, text: str) -> None:
     """Publish a package with one page of documentation at the upstream."""
     await pair.publish(name, version)
-    answer = await pair.author.post(
+    response = await pair.author.post(
         f"/api/packages/{name}/releases/{version}/docs",
         data=docs_archive({"index.html": f"<title>{name} {version}</title>{text}".encode()}),
     )
-    assert answer.status == 201, answer.body
+    assert response.status == 201, response.body
 
 
 async def found(pair: Pair, text: str) -> list[tuple[str, str]]:

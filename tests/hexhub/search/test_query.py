@@ -34,12 +34,12 @@ def test_an_invalid_timestamp_filter_is_ignored() -> None:
 
 
 @pytest.fixture
-async def shelf(hub: TestHub, mara: Person) -> TestHub:
+async def populated_hub(hub: TestHub, mara: Person) -> TestHub:
     return await fill(hub, mara)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def shared_shelf(module_hub: TestHub, module_mara: Person) -> TestHub:
+async def shared_populated_hub(module_hub: TestHub, module_mara: Person) -> TestHub:
     return await fill(module_hub, module_mara)
 
 
@@ -85,39 +85,41 @@ async def fill(hub: TestHub, mara: Person) -> TestHub:
 )
 @pytest.mark.asyncio(loop_scope="module")
 async def test_a_query_returns_the_matching_packages(
-    shared_shelf: TestHub, text: str, found: set[str]
+    shared_populated_hub: TestHub, text: str, found: set[str]
 ) -> None:
-    hub = shared_shelf.hub
+    hub = shared_populated_hub.hub
     hits = await hub.search.packages.find(["hexpm"], Query.parse(text), "name", hub.now().date())
     assert {hit.name for hit in hits} == found
 
 
-async def test_the_catalogue_follows_every_change(shelf: TestHub, mara: Person) -> None:
-    today = shelf.hub.now().date()
-    await shelf.hub.search.packages.refresh(today)
+async def test_the_catalogue_follows_every_change(populated_hub: TestHub, mara: Person) -> None:
+    today = populated_hub.hub.now().date()
+    await populated_hub.hub.search.packages.refresh(today)
     await mara.publish(tarball("jason", "1.1.0", {"a": b"a"}, description="New words"))
-    (hit,) = await shelf.hub.search.packages.find(
+    (hit,) = await populated_hub.hub.search.packages.find(
         ["hexpm"], Query.parse("name:jason"), "name", today
     )
     assert (hit.latest, hit.description) == ("1.1.0", "New words")
     await mara.delete("/api/packages/web/releases/1.0.0")
-    assert not await shelf.hub.search.packages.find(["hexpm"], Query.parse("web"), "name", today)
+    assert not await populated_hub.hub.search.packages.find(
+        ["hexpm"], Query.parse("web"), "name", today
+    )
 
 
 async def docs(person: Person, name: str, **pages: str) -> None:
     files = {name.replace("_", "."): text.encode() for name, text in pages.items()}
-    answer = await person.post(
+    response = await person.post(
         f"/api/packages/{name}/releases/1.0.0/docs", data=docs_archive(files)
     )
-    assert answer.status == 201, answer.body
+    assert response.status == 201, response.body
 
 
 async def test_documentation_is_found_by_its_text_until_it_is_deleted(
-    shelf: TestHub, mara: Person
+    populated_hub: TestHub, mara: Person
 ) -> None:
     page = "<title>Changesets</title><body>Cast and validate<script>hidden()</script></body>"
     await docs(mara, "jason", index_html=page)
-    search = shelf.hub.search.docs
+    search = populated_hub.hub.search.docs
     await search.wait_until_indexed()
     (hit,) = await search.find("valid", ["hexpm"])
     assert (hit.package, hit.title, hit.ref) == ("jason", "Changesets", "index.html")
@@ -140,23 +142,25 @@ async def test_documentation_is_found_by_its_text_until_it_is_deleted(
     ],
 )
 async def test_invalid_search_data_in_a_docs_archive_is_ignored(
-    shelf: TestHub, mara: Person, data: str
+    populated_hub: TestHub, mara: Person, data: str
 ) -> None:
     files = {"index.html": b"<body>fine", "dist/search_data-0123ABCD.js": data.encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await shelf.hub.search.docs.wait_until_indexed()
-    assert not await shelf.hub.search.docs.find("evil", ["hexpm"])
-    assert await shelf.hub.search.docs.find("fine", ["hexpm"])
+    await populated_hub.hub.search.docs.wait_until_indexed()
+    assert not await populated_hub.hub.search.docs.find("evil", ["hexpm"])
+    assert await populated_hub.hub.search.docs.find("fine", ["hexpm"])
 
 
 @pytest.mark.parametrize(
     "text", ['"', "a OR b", "NEAR(a b)", "*", "title:x", "(((", "x" * 5000, "\0"]
 )
-async def test_query_text_is_not_interpreted_as_index_syntax(shelf: TestHub, text: str) -> None:
-    assert await shelf.hub.search.docs.find(text, ["hexpm"]) == []
+async def test_query_text_is_not_interpreted_as_index_syntax(
+    populated_hub: TestHub, text: str
+) -> None:
+    assert await populated_hub.hub.search.docs.find(text, ["hexpm"]) == []
 
 
-async def test_search_excerpts_omit_markdown_syntax(shelf: TestHub, mara: Person) -> None:
+async def test_search_excerpts_omit_markdown_syntax(populated_hub: TestHub, mara: Person) -> None:
     doc = (
         "# Glow\n\nSee `Glow.fade/2` and the [guide](guide.md), ![a lamp](lamp.png).\n\n"
         "```elixir\nGlow.fade(:lamp)\n```\n\n> **Careful** with snake_case and 2 * 3."
@@ -164,8 +168,8 @@ async def test_search_excerpts_omit_markdown_syntax(shelf: TestHub, mara: Person
     data = json.dumps({"items": [{"title": "Glow", "ref": "glow.html", "doc": doc}]})
     files = {"index.html": b"x", "dist/search_data-0123ABCD.js": f"searchData={data}".encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await shelf.hub.search.docs.wait_until_indexed()
-    (hit,) = await shelf.hub.search.docs.find("fade", ["hexpm"])
+    await populated_hub.hub.search.docs.wait_until_indexed()
+    (hit,) = await populated_hub.hub.search.docs.find("fade", ["hexpm"])
     assert "".join(hit.excerpt) == (
         "Glow See Glow.fade/2 and the guide, a lamp. Glow.fade(:lamp) "
         "Careful with snake_case and 2 * 3."

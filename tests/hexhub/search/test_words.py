@@ -24,12 +24,12 @@ def name_matches(name: str, wanted: str) -> bool:
     return wanted in name if len(wanted) >= ANYWHERE_MIN else wanted == name
 
 
-def matches(key: Name, said: frozenset[str], text: str) -> bool:
+def matches(key: Name, message: frozenset[str], text: str) -> bool:
     """Asked of one package."""
     repository, slash, name = text.partition("/")
     return (
         name_matches(key[1].lower(), text)
-        or not said.isdisjoint(stems(text))
+        or not message.isdisjoint(stems(text))
         or (bool(slash) and key[0] == repository and name_matches(key[1].lower(), name))
     )
 
@@ -42,14 +42,14 @@ def test_the_text_index_agrees_with_a_linear_scan(
     changes: list[tuple[Name, set[str] | None]], texts: list[str]
 ) -> None:
     words, here = TextIndex(), dict[Name, frozenset[str]]()
-    for key, said in changes:
+    for key, message in changes:
         before = here.pop(key, None)
-        after = None if said is None else stems(" ".join(said))
+        after = None if message is None else stems(" ".join(message))
         if before is not None or after is not None:
             words.update(key, before, after)
         if after is not None:
             here[key] = after
         for text in texts:
             assert words.matching(text) == {
-                key for key, said in here.items() if matches(key, said, text)
+                key for key, message in here.items() if matches(key, message, text)
             }

@@ -16,7 +16,7 @@ import pytest
 from hexhub.http.routes import Route
 from hexhub.node import app
 from tests.hexhub import hubs
-from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
+from tests.hexhub.hubs import ERLANG, Person, Response, TestHub
 from tests.hexhub.packages import docs, package
 
 SECRET_TEXT = "quokkas live on an island"
@@ -88,9 +88,9 @@ def _path(pattern: str, repository: str) -> str:
     return re.sub(r"\{(\w+)\*?\}", lambda match: values.get(match[1], "x"), pattern)
 
 
-def _leaks(answer: Answer, secrets: tuple[bytes, ...]) -> bool:
-    said = answer.body + str(sorted(answer.headers.items())).encode()
-    return any(secret in said for secret in secrets)
+def _leaks(response: Response, secrets: tuple[bytes, ...]) -> bool:
+    output = response.body + str(sorted(response.headers.items())).encode()
+    return any(secret in output for secret in secrets)
 
 
 def _secrets(name: str) -> tuple[bytes, ...]:
@@ -128,9 +128,9 @@ async def test_no_route_leaks_hidden_packages_to_anonymous_callers(
             continue
         for path in _paths(route):
             for accept in ACCEPTS:
-                answer = await closed_hub.nobody.request("GET", path, headers=accept)
-                if _leaks(answer, hidden):
-                    leaks.append((path, accept, answer.status))
+                response = await closed_hub.nobody.request("GET", path, headers=accept)
+                if _leaks(response, hidden):
+                    leaks.append((path, accept, response.status))
     assert leaks == []
 
 
@@ -147,21 +147,21 @@ async def test_non_public_routes_refuse_anonymous_callers(closed_hub: TestHub, m
         if OPEN.fullmatch(route.pattern) or page:
             continue
         for path in _paths(route):
-            answer = await closed_hub.nobody.request(route.method, path)
-            if not _is_refused(route, answer):
-                answered.append((route.method, path, answer.status))
+            response = await closed_hub.nobody.request(route.method, path)
+            if not _is_refused(route, response):
+                answered.append((route.method, path, response.status))
     assert not answered, "\n".join(map(str, answered))
 
 
-def _is_refused(route: Route, answer: Answer) -> bool:
+def _is_refused(route: Route, response: Response) -> bool:
     """401 on the API, 404 on repository paths, and elsewhere these or the way to sign in."""
     if route.pattern.startswith("/api"):
-        return answer.status in (401, 404)
+        return response.status in (401, 404)
     if re.match(r"/(repo/|names|versions|tarballs)", route.pattern):
-        return answer.status == 404
-    if answer.status in (302, 303):
-        return "/login" in answer.headers.get("Location", "")
-    return answer.status in (400, 401, 403, 404, 405, 415)
+        return response.status == 404
+    if response.status in (302, 303):
+        return "/login" in response.headers.get("Location", "")
+    return response.status in (400, 401, 403, 404, 405, 415)
 
 
 @pytest.mark.release
@@ -172,10 +172,10 @@ async def test_anonymous_requests_change_no_data(closed_hub: TestHub, mode: str)
         if route.method == "GET" or OPEN.fullmatch(route.pattern):
             continue
         for path in _paths(route):
-            answer = await closed_hub.nobody.request(route.method, path, json={})
+            response = await closed_hub.nobody.request(route.method, path, json={})
             # Git fetches with POST.
             public_fetch = mode == "true" and path == f"/git/hexpm/{PUBLIC_PACKAGE}/git-upload-pack"
-            assert answer.status in (
+            assert response.status in (
                 (200,) if public_fetch else (302, 303, 400, 401, 403, 404, 405, 422)
             ), path
     assert (closed_hub.hub.store.applied, closed_hub.traces()) == before
@@ -227,13 +227,13 @@ async def test_authenticated_reads_work_in_every_mode(closed_hub: TestHub, mode:
     reader = await closed_hub.key("mara", "repositories")
     assert (await mara.get(f"/api/packages/{PUBLIC_PACKAGE}")).status == 200
     for path in (f"/packages/{PUBLIC_PACKAGE}", f"/repos/forest/packages/{PRIVATE_PACKAGE}"):
-        answer = await reader.get(path)
-        assert answer.status == 200
+        response = await reader.get(path)
+        assert response.status == 200
         if mode != "true":
-            assert answer.headers["Cache-Control"].startswith("private")
-    for wrong in (Person(closed_hub, None, "0" * 32),):
+            assert response.headers["Cache-Control"].startswith("private")
+    for invalid in (Person(closed_hub, None, "0" * 32),):
         expected = 200 if mode == "true" else 404
-        assert (await wrong.get(f"/packages/{PUBLIC_PACKAGE}")).status == expected
+        assert (await invalid.get(f"/packages/{PUBLIC_PACKAGE}")).status == expected
 
 
 async def test_an_authenticated_response_is_never_reused_for_anonymous_callers(

@@ -35,12 +35,12 @@ async def admin(hub: TestHub) -> Person:
 
 
 async def test_the_public_status_omits_versions_addresses_and_disk_space(hub: TestHub) -> None:
-    answer = await hub.nobody.get("/api/cluster/status")
-    assert answer.status == 200
-    assert set(answer.value) == KEYS
-    (member,) = answer.value["members"]
+    response = await hub.nobody.get("/api/cluster/status")
+    assert response.status == 200
+    assert set(response.value) == KEYS
+    (member,) = response.value["members"]
     assert set(member) == {"name", "role", "replica", "reachable", "applied", "lag"}
-    assert (answer.value["role"], answer.value["leader"]) == ("leader", "hex_hub1")
+    assert (response.value["role"], response.value["leader"]) == ("leader", "hex_hub1")
 
 
 async def test_the_administrator_status_includes_version_and_disk_space(
@@ -62,23 +62,23 @@ async def test_only_an_administrator_changes_the_cluster(
 
 
 async def test_joining_with_existing_data_requires_discard(admin: Person) -> None:
-    answer = await admin.post("/api/cluster/join", {"target": "b@127.0.0.1:1"})
-    assert answer.status == 409
-    assert "--force --discard hex_hub1" in answer.value["message"]
+    response = await admin.post("/api/cluster/join", {"target": "b@127.0.0.1:1"})
+    assert response.status == 409
+    assert "--force --discard hex_hub1" in response.value["message"]
 
 
 async def test_discard_must_name_the_local_node(admin: Person) -> None:
-    wrong = {"target": "b@127.0.0.1:1", "discard": "b"}
-    answer = await admin.post("/api/cluster/join", wrong)
-    assert answer.status == 422
-    assert set(answer.errors) == {"discard"}
+    invalid = {"target": "b@127.0.0.1:1", "discard": "b"}
+    response = await admin.post("/api/cluster/join", invalid)
+    assert response.status == 422
+    assert set(response.errors) == {"discard"}
 
 
 @pytest.mark.parametrize("target", [None, 7, "", "b", "b@h:0"])
 async def test_an_invalid_join_target_is_422(admin: Person, target: object) -> None:
-    answer = await admin.post("/api/cluster/join", {"target": target, "discard": "hex_hub1"})
-    assert answer.status == 422
-    assert set(answer.errors) == {"target"}
+    response = await admin.post("/api/cluster/join", {"target": target, "discard": "hex_hub1"})
+    assert response.status == 422
+    assert set(response.errors) == {"target"}
 
 
 async def test_a_node_cannot_join_its_own_name(admin: Person) -> None:
@@ -87,9 +87,9 @@ async def test_a_node_cannot_join_its_own_name(admin: Person) -> None:
 
 
 async def test_a_lone_node_has_nothing_to_leave(admin: Person) -> None:
-    answer = await admin.post("/api/cluster/leave")
-    assert answer.status == 409
-    assert "only member" in answer.value["message"]
+    response = await admin.post("/api/cluster/leave")
+    assert response.status == 409
+    assert "only member" in response.value["message"]
 
 
 @pytest.mark.parametrize(
@@ -102,9 +102,9 @@ async def test_a_full_write_queue_rejects_a_publish_with_retry_after(
     before = hub.hub.store.applied
     monkeypatch.setattr("cluster.store.QUEUE_ITEMS_MAX", 0)
     headers = {"user-agent": agent}
-    answer = await mara.post("/api/publish", data=package("waits"), headers=headers)
-    assert answer.status == status
-    assert int(answer.headers["Retry-After"]) > 0
+    response = await mara.post("/api/publish", data=package("waits"), headers=headers)
+    assert response.status == status
+    assert int(response.headers["Retry-After"]) > 0
     assert hub.hub.store.applied == before
 
 
@@ -113,12 +113,12 @@ async def test_retry_after_is_omitted_during_a_long_overload(
 ) -> None:
     """Erlang's HTTP client repeats by itself what is to be tried again within 100 s."""
     monkeypatch.setattr("cluster.store.QUEUE_ITEMS_MAX", 0)
-    told = []
+    reported = []
     for moment in (0, 12, 24, 26, 60):  # nobody asks from 26 to 60: that was one trouble
         hub.clock.ahead = timedelta(seconds=moment)
-        answer = await mara.post("/api/publish", data=package("waits"))
-        told.append("Retry-After" in answer.headers)
-    assert told == [True, True, False, False, True]
+        response = await mara.post("/api/publish", data=package("waits"))
+        reported.append("Retry-After" in response.headers)
+    assert reported == [True, True, False, False, True]
 
 
 async def test_a_node_is_blank_until_a_user_is_created(hub: TestHub) -> None:
@@ -138,5 +138,5 @@ async def test_health_reports_rejected_peer_connections(
     assert "refused" not in (await hub.nobody.get("/health")).value["parts"]["cluster"]
     seen = replace(hub.hub.node.status(), refused={"10.0.0.2:5000": "another secret"})
     monkeypatch.setattr(type(hub.hub.node), "status", lambda node: seen)
-    said = (await hub.nobody.get("/health")).value["parts"]["cluster"]["refused"]
-    assert said == "rejected peer connections: 1; see hexhub cluster status"
+    message = (await hub.nobody.get("/health")).value["parts"]["cluster"]["refused"]
+    assert message == "rejected peer connections: 1; see hexhub cluster status"

@@ -13,7 +13,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.formats.repository.download_events import DownloadedRelease, Downloader
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.browser import Browser
-from tests.hexhub.grants import bearer, exchange, let_in
+from tests.hexhub.grants import authorize_device, bearer, exchange
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_derived_credentials import add_publisher
@@ -155,7 +155,9 @@ async def test_short_lived_credentials_count_as_their_source(hub, mara, ci):
         for key in (mara, job):
             await download(key, CORE)
             await download(bearer(hub, "token", await exchange(hub, key, "repositories")), CORE)
-    await download(bearer(hub, "mara", await let_in(hub, "mara", "repositories")), CORE, CORE)
+    await download(
+        bearer(hub, "mara", await authorize_device(hub, "mara", "repositories")), CORE, CORE
+    )
     found = await history(hub, "owner", "credential_type")
     assert found == ["org:acme publisher", "user:mara key", "user:mara oauth"]
 

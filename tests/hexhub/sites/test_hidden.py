@@ -67,8 +67,8 @@ async def _work_of(person: Person, method: str, path: str, work: Work) -> tuple[
     """The status of the answer and the work that went into it."""
     work.clear()
     headers = {"Accept": ERLANG} if path.startswith("/api/") else {}
-    answer = await person.request(method, path, headers=headers)
-    return answer.status, list(work)
+    response = await person.request(method, path, headers=headers)
+    return response.status, list(work)
 
 
 async def test_a_hidden_organization_costs_what_an_unknown_one_costs(
@@ -125,8 +125,8 @@ async def test_publishing_into_a_hidden_repository_costs_what_an_unknown_one_cos
         tried = []
         for repository in ("forest", "forest", "nowhere"):
             work.clear()
-            answer = await vera.publish(package(name), repository=repository)
-            tried.append((answer.status, list(work)))
+            response = await vera.publish(package(name), repository=repository)
+            tried.append((response.status, list(work)))
 
         assert tried[0][0] == 404
         assert tried[1] == tried[2], name

@@ -19,9 +19,9 @@ async def test_health_reports_an_upstream_outage_without_failing(pair: Pair) -> 
     pair.between.fault = "503"
     for number in range(6):
         await pair.get(f"/packages/p{number}")
-    answer = await pair.get("/health")
-    assert (answer.status, answer.value["status"]) == (200, "ok")
-    assert answer.value["parts"]["upstream"]["circuit"] == "open"
+    response = await pair.get("/health")
+    assert (response.status, response.value["status"]) == (200, "ok")
+    assert response.value["parts"]["upstream"]["circuit"] == "open"
     assert (await pair.get("/health/ready")).status == 200
 
 

@@ -26,7 +26,7 @@ OAK = package("oak", text="private")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module", autouse=True)
-async def people(hub: TestHub, module_mara: Person) -> dict[str, Person]:
+async def callers(hub: TestHub, module_mara: Person) -> dict[str, Person]:
     """What is there to fetch, and who tries."""
     mara = module_mara
     otto = await hub.user("otto")
@@ -74,9 +74,9 @@ async def test_the_public_repository_is_identical_under_every_url_prefix(
     hub: TestHub, file: str
 ) -> None:
     answers = [await hub.nobody.get(base + file) for base in BASES]
-    assert {answer.status for answer in answers} == {200}
-    assert len({answer.body for answer in answers}) == 1
-    assert len({answer.headers.get("ETag") for answer in answers}) == 1
+    assert {response.status for response in answers} == {200}
+    assert len({response.body for response in answers}) == 1
+    assert len({response.headers.get("ETag") for response in answers}) == 1
 
 
 @pytest.mark.parametrize("base", BASES)
@@ -90,10 +90,10 @@ async def test_the_public_registry_lists_published_releases(hub: TestHub, base: 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
 async def test_a_private_registry_is_named_after_its_organization(
-    hub: TestHub, people: dict[str, Person], base: str
+    hub: TestHub, callers: dict[str, Person], base: str
 ) -> None:
     """T10; the decoders compare the name."""
-    mara = people["mara"]
+    mara = callers["mara"]
     assert list(await names(hub, repository="forest", reader=mara, base=base)) == ["oak"]
     found = await registry_package(hub, "oak", repository="forest", reader=mara, base=base)
     assert found.releases[0].outer_checksum == hashlib.sha256(OAK).digest()
@@ -120,7 +120,7 @@ async def test_a_private_registry_is_named_after_its_organization(
     ],
 )
 async def test_private_files_require_a_key_with_repository_access(
-    people: dict[str, Person], base: str, who: str, may: bool
+    callers: dict[str, Person], base: str, who: str, may: bool
 ) -> None:
     for file in (
         "/names",
@@ -129,26 +129,26 @@ async def test_private_files_require_a_key_with_repository_access(
         "/tarballs/oak-1.0.0.tar",
         "/docs/oak-1.0.0.tar.gz",
     ):
-        answer = await people[who].get(base + file)
-        assert answer.status == (200 if may else 404)
-        assert "WWW-Authenticate" not in answer.headers
+        response = await callers[who].get(base + file)
+        assert response.status == (200 if may else 404)
+        assert "WWW-Authenticate" not in response.headers
         if may:
-            assert answer.headers["Cache-Control"].startswith("private")
+            assert response.headers["Cache-Control"].startswith("private")
 
 
-def _shown(answer: Any) -> tuple[int, bytes, dict[str, str]]:
+def _shown(response: Any) -> tuple[int, bytes, dict[str, str]]:
     """All of an answer that a stranger could tell apart."""
-    headers = {k.lower(): v for k, v in answer.headers.items()}
+    headers = {k.lower(): v for k, v in response.headers.items()}
     for name in ("date", "x-request-id"):
         headers.pop(name, None)
-    return answer.status, answer.body, headers
+    return response.status, response.body, headers
 
 
 @pytest.mark.parametrize("who", ["otto", "api_only", "wrong", "nobody", "revoked"])
 async def test_private_and_missing_files_have_identical_responses(
-    people: dict[str, Person], who: str
+    callers: dict[str, Person], who: str
 ) -> None:
-    caller = people[who]
+    caller = callers[who]
     for base in ("", "/repo"):
         hidden = [
             f"{base}/repos/forest{file}"
@@ -171,7 +171,7 @@ async def test_private_and_missing_files_have_identical_responses(
 
 
 @pytest.mark.parametrize(
-    ("who", "said"),
+    ("who", "expected_text"),
     [
         ("revoked", "API key revoked"),
         ("expired", "API key expired on "),
@@ -181,31 +181,31 @@ async def test_private_and_missing_files_have_identical_responses(
     ],
 )
 async def test_only_a_revoked_or_expired_key_gets_an_explanation(
-    people: dict[str, Person], who: str, said: str | None
+    callers: dict[str, Person], who: str, expected_text: str | None
 ) -> None:
-    answer = await people[who].get("/repos/forest/packages/oak")
-    message = answer.headers.get("X-Hex-Message")
-    if said is None:
+    response = await callers[who].get("/repos/forest/packages/oak")
+    message = response.headers.get("X-Hex-Message")
+    if expected_text is None:
         assert message is None
     else:
         assert message is not None
-        assert message.startswith(f'"{said}')
+        assert message.startswith(f'"{expected_text}')
         assert message.endswith('";level=warn')
 
 
 @pytest.mark.parametrize("who", ["wrong", "revoked", "api_only", "nobody", "mara"])
-async def test_public_files_ignore_credentials(people: dict[str, Person], who: str) -> None:
+async def test_public_files_ignore_credentials(callers: dict[str, Person], who: str) -> None:
     for file in FILES:
-        answer = await people[who].get(file)
-        assert answer.status == 200
-        assert "X-Hex-Message" not in answer.headers
-        assert answer.headers["Cache-Control"].startswith("public")
+        response = await callers[who].get(file)
+        assert response.status == 200
+        assert "X-Hex-Message" not in response.headers
+        assert response.headers["Cache-Control"].startswith("public")
 
 
 async def test_a_key_is_accepted_raw_as_a_bearer_token_or_as_a_password(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
-    secret = people["mara"].authorization or ""
+    secret = callers["mara"].authorization or ""
     for caller in (
         Person(hub, None, secret),
         Person(hub, None, f"Bearer {secret}"),
@@ -216,17 +216,17 @@ async def test_a_key_is_accepted_raw_as_a_bearer_token_or_as_a_password(
     for authorization in ("Basic", "Basic x", "Basic !", "Bearer", "", "\udcff\udcfe", "a b c"):
         async with wire(hub.url) as connection:
             connection.head("GET", "/repos/forest/packages/oak", authorization=authorization)
-            assert (await connection.answer()).status == 404
+            assert (await connection.read_response()).status == 404
 
 
 async def test_a_revoked_key_loses_repository_access_immediately(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
-    mara = people["mara"]
-    made = await mara.post(
+    mara = callers["mara"]
+    created = await mara.post(
         "/api/keys", {"name": "short", "permissions": [{"domain": "repositories"}]}
     )
-    key = Person(hub, None, made.value["secret"])
+    key = Person(hub, None, created.value["secret"])
     assert (await key.get("/repos/forest/tarballs/oak-1.0.0.tar")).status == 200
     await mara.delete("/api/keys/short")
     assert (await key.get("/repos/forest/tarballs/oak-1.0.0.tar")).status == 404
@@ -238,19 +238,19 @@ async def test_a_revoked_key_loses_repository_access_immediately(
 async def test_the_registry_is_gzip_with_nothing_after_it(hub: TestHub) -> None:
     """T1, T2, T11."""
     for file in ("/names", "/versions", "/packages/acorn"):
-        answer = await hub.nobody.get(file)
-        assert answer.headers["Content-Type"] == "application/octet-stream"
-        assert "Content-Encoding" not in answer.headers
-        assert int(answer.headers["Content-Length"]) == len(answer.body)
-        assert gzip.compress(gzip.decompress(answer.body))
-        assert answer.body[4:8] == bytes(4), "no time in the gzip header"
+        response = await hub.nobody.get(file)
+        assert response.headers["Content-Type"] == "application/octet-stream"
+        assert "Content-Encoding" not in response.headers
+        assert int(response.headers["Content-Length"]) == len(response.body)
+        assert gzip.compress(gzip.decompress(response.body))
+        assert response.body[4:8] == bytes(4), "no time in the gzip header"
 
 
 async def test_the_optional_dependency_flag_is_omitted_unless_true(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
     """T7: Gleam takes the mere presence of the field for true."""
-    mara = people["mara"]
+    mara = callers["mara"]
     await mara.publish(package("needy", requirements={"acorn": Requirement("~> 1.0")}))
     dependency = (await registry_package(hub, "needy")).releases[0].dependencies[0]
     assert (dependency.optional, dependency.app, dependency.repository) == (None, None, None)
@@ -258,7 +258,7 @@ async def test_the_optional_dependency_flag_is_omitted_unless_true(
 
 
 async def test_the_public_key_is_served_as_spki_to_every_caller(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
     """T8, T9."""
     for who in ("nobody", "wrong", "revoked"):
@@ -268,16 +268,16 @@ async def test_the_public_key_is_served_as_spki_to_every_caller(
             "/repos/unknown/public_key",
             "/repo/repos/unknown/public_key",
         ):
-            answer = await people[who].get(path)
-            assert answer.status == 200
-            assert answer.body.startswith(b"-----BEGIN PUBLIC KEY-----\n")
-            assert answer.body.endswith(b"-----END PUBLIC KEY-----\n")
+            response = await callers[who].get(path)
+            assert response.status == 200
+            assert response.body.startswith(b"-----BEGIN PUBLIC KEY-----\n")
+            assert response.body.endswith(b"-----END PUBLIC KEY-----\n")
 
 
 async def test_the_hex_client_list_is_empty_without_an_upstream(hub: TestHub) -> None:
     for path in ("/installs/hex-1.x.csv", "/repo/installs/hex-1.x.csv"):
-        answer = await hub.nobody.get(path)
-        assert (answer.status, answer.body) == (200, b"")
+        response = await hub.nobody.get(path)
+        assert (response.status, response.body) == (200, b"")
 
 
 @pytest.mark.parametrize(
@@ -309,13 +309,13 @@ async def test_the_hex_client_list_is_empty_without_an_upstream(hub: TestHub) ->
 async def test_a_missing_file_returns_a_short_404(hub: TestHub, path: str) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", path)
-        answer = await connection.answer()
+        response = await connection.read_response()
     if path == "/repos//names":  # the organization `names`, at the API's address of a repository
-        assert answer.status == 404
+        assert response.status == 404
         return
-    assert answer.status == 404
-    assert len(answer.body) < 200
-    assert not answer.headers.get("Content-Type", "").startswith("application/vnd.hex+erlang")
+    assert response.status == 404
+    assert len(response.body) < 200
+    assert not response.headers.get("Content-Type", "").startswith("application/vnd.hex+erlang")
 
 
 async def test_slashes_are_collapsed(hub: TestHub) -> None:
@@ -323,14 +323,14 @@ async def test_slashes_are_collapsed(hub: TestHub) -> None:
     for path in ("//packages/acorn", "/repo//packages/acorn", "//repo///packages//acorn/"):
         async with wire(hub.url) as connection:
             connection.head("GET", path)
-            assert (await connection.answer()).status == 200
+            assert (await connection.read_response()).status == 200
 
 
 async def test_raw_and_percent_encoded_tarball_paths_are_equivalent(hub: TestHub) -> None:
     """A version with build data cannot be published; both forms are refused alike, not crashed."""
     for form in ("+", "%2B", "%2b"):
-        answer = await hub.nobody.get(f"/tarballs/acorn-1.0.0{form}build.tar")
-        assert answer.status == 404
+        response = await hub.nobody.get(f"/tarballs/acorn-1.0.0{form}build.tar")
+        assert response.status == 404
     assert (await hub.nobody.get("/tarballs/acorn-1%2E0.0.tar")).status == 200
 
 
@@ -342,11 +342,11 @@ async def test_a_tarball_has_an_etag_and_supports_conditional_requests(
     path = f"/tarballs/{name}-1.0.0.tar"
     body = {"acorn": TARBALL, "large": LARGE}[name]
     for _ in range(2):
-        answer = await hub.nobody.get(path)
-        assert answer.body == body
-        assert answer.headers["Content-Type"] == "application/octet-stream"
-        assert answer.headers["Accept-Ranges"] == "bytes"
-    tag = answer.headers["ETag"]
+        response = await hub.nobody.get(path)
+        assert response.body == body
+        assert response.headers["Content-Type"] == "application/octet-stream"
+        assert response.headers["Accept-Ranges"] == "bytes"
+    tag = response.headers["ETag"]
     for listed in (tag, f'"x", {tag}', "*", tag.strip('"'), f"W/{tag}"):
         fresh = await hub.nobody.get(path, If_None_Match=listed)
         assert (fresh.status, fresh.body) == (304, b"")
@@ -376,11 +376,11 @@ async def test_a_range_request_returns_partial_content(
     hub: TestHub, name: str, wanted: str, part: slice
 ) -> None:
     body = {"acorn": TARBALL, "large": LARGE}[name]
-    answer = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
+    response = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
     start, stop, _ = part.indices(len(body))
-    assert (answer.status, answer.body) == (206, body[part])
-    assert answer.headers["Content-Range"] == f"bytes {start}-{stop - 1}/{len(body)}"
-    assert int(answer.headers["Content-Length"]) == stop - start
+    assert (response.status, response.body) == (206, body[part])
+    assert response.headers["Content-Range"] == f"bytes {start}-{stop - 1}/{len(body)}"
+    assert int(response.headers["Content-Length"]) == stop - start
     headed = await hub.nobody.head(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
     assert (headed.status, headed.body) == (206, b"")
 
@@ -405,17 +405,17 @@ async def test_an_invalid_or_multipart_range_returns_the_whole_file(
     hub: TestHub, name: str, wanted: str
 ) -> None:
     body = {"acorn": TARBALL, "large": LARGE}[name]
-    answer = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
-    assert (answer.status, answer.body) == (200, body)
+    response = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
+    assert (response.status, response.body) == (200, body)
 
 
 @pytest.mark.parametrize("name", ["acorn", "large"])
 @pytest.mark.parametrize("wanted", ["bytes=99999999-", "bytes=-0", "bytes=99999999-999999999"])
 async def test_a_range_beyond_the_end_is_416(hub: TestHub, name: str, wanted: str) -> None:
     size = len({"acorn": TARBALL, "large": LARGE}[name])
-    answer = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
-    assert (answer.status, answer.body) == (416, b"")
-    assert answer.headers["Content-Range"] == f"bytes */{size}"
+    response = await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar", Range=wanted)
+    assert (response.status, response.body) == (416, b"")
+    assert response.headers["Content-Range"] == f"bytes */{size}"
 
 
 async def test_a_mismatched_if_range_returns_the_whole_file(hub: TestHub) -> None:
@@ -441,32 +441,32 @@ async def test_registry_files_support_conditional_requests(hub: TestHub) -> None
 
 
 async def test_only_immutable_public_tarballs_have_a_long_cache_lifetime(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
-    def age(answer: Any) -> str:
-        return str(answer.headers["Cache-Control"])
+    def age(response: Any) -> str:
+        return str(response.headers["Cache-Control"])
 
     for file in ("/names", "/packages/acorn", "/docs/acorn-1.0.0.tar.gz"):
         assert "must-revalidate" in age(await hub.nobody.get(file))
     assert "must-revalidate" in age(await hub.nobody.get("/tarballs/acorn-1.0.0.tar"))
     hub.clock.ahead += timedelta(days=2)
     assert age(await hub.nobody.get("/tarballs/acorn-1.0.0.tar")) == "public, max-age=604800"
-    private = await people["mara"].get("/repos/forest/tarballs/oak-1.0.0.tar")
+    private = await callers["mara"].get("/repos/forest/tarballs/oak-1.0.0.tar")
     assert "must-revalidate" in age(private)
     hub.clock.ahead -= timedelta(days=2)
 
 
 async def test_a_replaced_release_is_the_new_one_everywhere(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
-    mara = people["mara"]
+    mara = callers["mara"]
     first, second = package("swift", text="1"), package("swift", text="2")
     await mara.publish(first)
     before = {f: (await hub.nobody.get(f)).headers["ETag"] for f in ("/names", "/packages/swift")}
     tag = (await hub.nobody.get("/tarballs/swift-1.0.0.tar")).headers["ETag"]
     await mara.publish(second)
-    answer = await hub.nobody.get("/tarballs/swift-1.0.0.tar", If_None_Match=tag)
-    assert (answer.status, answer.body) == (200, second)
+    response = await hub.nobody.get("/tarballs/swift-1.0.0.tar", If_None_Match=tag)
+    assert (response.status, response.body) == (200, second)
     found = (await registry_package(hub, "swift")).releases[0]
     assert found.outer_checksum == hashlib.sha256(second).digest()
     for file, old in before.items():
@@ -477,9 +477,9 @@ async def test_a_replaced_release_is_the_new_one_everywhere(
 
 
 async def test_download_counts_exclude_head_and_range_requests(
-    hub: TestHub, people: dict[str, Person]
+    hub: TestHub, callers: dict[str, Person]
 ) -> None:
-    mara = people["mara"]
+    mara = callers["mara"]
     await mara.publish(package("counted"))
     path = "/tarballs/counted-1.0.0.tar"
     tag = (await hub.nobody.get(path)).headers["ETag"]
@@ -513,19 +513,19 @@ async def test_download_counts_exclude_head_and_range_requests(
     ],
 )
 async def test_the_accept_header_selects_the_registry_or_api_at_the_root(
-    hub: TestHub, people: dict[str, Person], accept: str | None, serves: str
+    hub: TestHub, callers: dict[str, Person], accept: str | None, serves: str
 ) -> None:
     headers = {"Accept": accept} if accept else {}
     for caller, path in (
         (hub.nobody, "/packages/acorn"),
-        (people["mara"], "/repos/forest/packages/oak"),
+        (callers["mara"], "/repos/forest/packages/oak"),
     ):
-        answer = await caller.get(path, **headers)
-        assert answer.status == 200
-        is_registry = answer.headers["Content-Type"] == "application/octet-stream"
+        response = await caller.get(path, **headers)
+        assert response.status == 200
+        is_registry = response.headers["Content-Type"] == "application/octet-stream"
         assert is_registry is (serves == "registry")
         if not is_registry:
-            assert answer.value["name"] == path.rpartition("/")[2]
+            assert response.value["name"] == path.rpartition("/")[2]
 
 
 @pytest.mark.parametrize("accept", [None, "application/json", "application/vnd.hex+erlang"])
@@ -545,18 +545,18 @@ async def test_the_accept_header_selects_the_registry_or_api_at_the_root(
     ],
 )
 async def test_api_reads_also_work_without_the_api_prefix(
-    people: dict[str, Person], path: str, accept: str | None
+    callers: dict[str, Person], path: str, accept: str | None
 ) -> None:
     headers = {"Accept": accept} if accept else {}
-    mara = people["mara"]
+    mara = callers["mara"]
     at_root, below = await mara.get(path, **headers), await mara.get(f"/api{path}", **headers)
     assert at_root.status == below.status == 200
     assert at_root.headers["Content-Type"] == below.headers["Content-Type"]
     assert at_root.value == below.value
 
 
-async def test_api_writes_also_work_without_the_api_prefix(people: dict[str, Person]) -> None:
-    mara = people["mara"]
+async def test_api_writes_also_work_without_the_api_prefix(callers: dict[str, Person]) -> None:
+    mara = callers["mara"]
     assert (await mara.post("/keys", {"name": "rooted"})).status == 201
     assert (await mara.post("/publish", data=package("rooted"))).status == 201
     assert (await mara.post("/packages/rooted/releases", data=package("rooted"))).status == 200

@@ -118,7 +118,7 @@ async def faulty(upstream: str) -> AsyncIterator[tuple[str, Faults]]:
     faults = Faults()
     async with ClientSession(auto_decompress=False, timeout=ClientTimeout(total=30)) as session:
 
-        async def answer(request: BaseRequest) -> StreamResponse:
+        async def handle(request: BaseRequest) -> StreamResponse:
             faults.seen.append((request.method, request.path))
             faults.tokens.add(request.headers.get("X-Amz-Security-Token"))
             await asyncio.sleep(faults.latency_s)
@@ -148,7 +148,7 @@ async def faulty(upstream: str) -> AsyncIterator[tuple[str, Faults]]:
                 return _refused(faults.statuses.pop(0))
             return await _passed(request, session, upstream, faults)
 
-        runner = ServerRunner(Server(answer))
+        runner = ServerRunner(Server(handle))
         await runner.setup()
         await TCPSite(runner, "127.0.0.1", 0).start()
         port = runner.addresses[0][1]
@@ -176,13 +176,13 @@ async def _passed(
         data=io.BytesIO(body) if body else None,
     ) as found:
         data = await found.read()
-        kept = {
+        retained = {
             k: v
             for k, v in found.headers.items()
             if k.lower() not in ("transfer-encoding", "connection", "date", "server")
         }
         if faults.no_delete_markers:
-            kept = {k: v for k, v in kept.items() if k.lower() != "x-amz-delete-marker"}
+            retained = {k: v for k, v in retained.items() if k.lower() != "x-amz-delete-marker"}
         if faults.flip and request.method == "GET" and data and "list-type" not in request.raw_path:
             data = bytes([data[0] ^ 1]) + data[1:]
         if faults.lose_completion and request.method == "POST" and "uploadId" in request.query:
@@ -194,7 +194,7 @@ async def _passed(
         status = found.status
         if faults.missing_is_403 and request.method == "HEAD" and status == 404:
             status = 403
-        response = StreamResponse(status=status, headers=kept)
+        response = StreamResponse(status=status, headers=retained)
         await response.prepare(request)
         if request.method == "GET" and faults.cut_after:
             await response.write(data[: faults.cut_after.pop(0)])

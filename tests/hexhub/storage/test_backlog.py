@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 from hexhub.storage.backfill import Backlog
 from hexhub.storage.backlog import Backlogs
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 
 def serve(one, backlog):
@@ -21,11 +21,11 @@ def serve(one, backlog):
 
 async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path):
     behind = Backlog(missing=2, index=9, complete_index=4)
-    async with several(tmp_path, 6) as (local, peer, older, down, moved, partitioned):
+    async with storage_nodes(tmp_path, 6) as (local, peer, older, down, moved, partitioned):
         for one in (peer, older, down, moved, partitioned):
             serve(one, behind)
         local.applied, older.schema, partitioned.reachable = 7, 3, False
-        down.stop_answering()
+        down.stop_responding()
         moved.address = peer.address
         assert await serve(local, None).of_members() == {
             local.name: Backlog(missing=0, index=7, complete_index=7),

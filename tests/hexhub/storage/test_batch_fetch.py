@@ -11,7 +11,7 @@ from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import disk_reserve, peers
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.journal import Journal
-from tests.hexhub.storage.several import RESERVE, several
+from tests.hexhub.storage.peer_nodes import RESERVE, storage_nodes
 
 SMALL = [os.urandom(1000) for _ in range(40)]
 LARGE = os.urandom(OBJECT_MAX + 1)
@@ -19,7 +19,7 @@ LARGE = os.urandom(OBJECT_MAX + 1)
 
 @pytest.fixture
 async def nodes(tmp_path):
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         yield nodes
 
 

@@ -20,7 +20,7 @@ from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill, disk_reserve
 from hexhub.storage.backfill import Backfill, Backlog
 from hexhub.task_runner import TaskRunner
-from tests.hexhub.storage.several import One, several
+from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 from tests.support.polling import eventually
 
 CONTENT = b"an object"
@@ -35,7 +35,7 @@ def _point(tx: Transaction, checksum: bytes) -> None:
 
 
 @asynccontextmanager
-async def _catching_up(node: One, store: Store) -> AsyncIterator[TaskRunner]:
+async def _catching_up(node: StorageNode, store: Store) -> AsyncIterator[TaskRunner]:
     runner = TaskRunner(clock=node.clock)
     async with runner.running([_backfill(node, store).task()]):
         yield runner
@@ -50,12 +50,12 @@ async def _tables(folder: Path) -> AsyncIterator[Store]:
         await node.close()
 
 
-async def _until_held(node: One) -> None:
+async def _until_held(node: StorageNode) -> None:
     await eventually(lambda: node.holds(NAME) and not node.storage.behind)
 
 
 async def test_missing_objects_are_fetched_at_startup(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
         async with _catching_up(two, store):
@@ -64,7 +64,7 @@ async def test_missing_objects_are_fetched_at_startup(tmp_path: Path) -> None:
 
 async def test_a_newly_referenced_object_is_fetched(tmp_path: Path) -> None:
     async with (
-        several(tmp_path, 2) as (one, two),
+        storage_nodes(tmp_path, 2) as (one, two),
         _tables(tmp_path) as store,
         _catching_up(two, store) as runner,
     ):
@@ -77,7 +77,7 @@ async def test_a_newly_referenced_object_is_fetched(tmp_path: Path) -> None:
 
 
 async def test_an_unavailable_object_is_counted_and_fetched_later(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await store.transact(_point, NAME)
         async with _catching_up(two, store):
             await eventually(lambda: two.storage.behind == 1)
@@ -86,7 +86,7 @@ async def test_an_unavailable_object_is_counted_and_fetched_later(tmp_path: Path
 
 
 async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path):
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
         task = _backfill(two, store).task()
@@ -102,7 +102,7 @@ async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path):
         assert two.holds(NAME)
 
 
-def _backfill(node: One, store: Store) -> Backfill:
+def _backfill(node: StorageNode, store: Store) -> Backfill:
     referenced = partial(table_scans.referenced_objects, settle_s=0)
     return Backfill(
         node.storage,
@@ -115,7 +115,7 @@ def _backfill(node: One, store: Store) -> Backfill:
 
 
 async def test_the_count_is_unknown_before_the_first_scan_and_after_a_snapshot(tmp_path):
-    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
         work = _backfill(two, store)
         for _ in range(2):
             assert (await work.backlog(), two.storage.behind) == (Backlog(), 1)
@@ -133,14 +133,14 @@ async def test_a_snapshot_during_a_scan_leaves_the_count_unknown(tmp_path):
         store.notify_subscribers()
         return []
 
-    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
         work = Backfill(two.storage, store, (), objects.checksums_of, interrupted, two.clock)
         await work.task().step()
         assert await work.backlog() == Backlog()
 
 
 async def test_a_new_reference_is_counted_before_the_backfill_runs(tmp_path):
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         has, lacks = _backfill(one, store), _backfill(two, store)
         await has.task().step()
         await lacks.task().step()
@@ -155,7 +155,7 @@ async def test_a_new_reference_is_counted_before_the_backfill_runs(tmp_path):
 
 
 async def test_a_damaged_object_is_counted(tmp_path):
-    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
         work = _backfill(two, store)
         await work.task().step()
         two.storage.damage.record(NAME, "corrupt")
@@ -163,7 +163,7 @@ async def test_a_damaged_object_is_counted(tmp_path):
 
 
 async def test_the_count_of_a_promoted_replica_is_unknown_until_its_scan(tmp_path):
-    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
         work = _backfill(two, store)
         await work.task().step()
         two.role = "replica"
@@ -177,7 +177,7 @@ async def test_the_count_of_a_promoted_replica_is_unknown_until_its_scan(tmp_pat
 
 
 async def test_a_full_disk_fails_the_task_until_space_is_freed(tmp_path):
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
         task = _backfill(two, store).task()
@@ -191,7 +191,7 @@ async def test_a_full_disk_fails_the_task_until_space_is_freed(tmp_path):
 
 
 async def test_objects_requested_for_a_role_change_are_fetched_in_batches(tmp_path):
-    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         two.role = "replica"
         await one.storage.keep(one.spooled(CONTENT))
         await one.storage.inventory.missing_on([two.name], [NAME], fetch=True)

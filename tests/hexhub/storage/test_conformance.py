@@ -17,7 +17,7 @@ from hexhub.storage.probe import probe
 from hexhub.storage.s3 import PART, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 KINDS = ("local", "peers", *(pytest.param(k, marks=pytest.mark.release) for k in ("s3", "hybrid")))
 
@@ -30,7 +30,7 @@ async def storage(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterat
         await local.close()
     elif request.param == "peers":
         await local.close()
-        async with several(tmp_path, 3) as nodes:
+        async with storage_nodes(tmp_path, 3) as nodes:
             yield nodes[0].storage
     else:
         server = request.getfixturevalue("s3_server")
@@ -137,12 +137,12 @@ async def test_concurrent_puts_of_one_object_succeed(storage: Storage, spool: Sp
 async def test_a_sweep_deletes_only_old_unreferenced_objects(
     storage: Storage, spool: Spool
 ) -> None:
-    kept = await put(storage, spool, b"kept")
+    retained = await put(storage, spool, b"kept")
     left = await put(storage, spool, b"left")
-    assert await storage.sweep([kept], older_than_s=3600) == 0
+    assert await storage.sweep([retained], older_than_s=3600) == 0
     assert await read(storage, left) == b"left"
-    assert await storage.sweep([kept], older_than_s=-5) == 1
-    assert await read(storage, kept) == b"kept"
+    assert await storage.sweep([retained], older_than_s=-5) == 1
+    assert await read(storage, retained) == b"kept"
 
 
 async def test_an_object_stored_with_keep_is_readable(

@@ -217,9 +217,9 @@ class Power:
         for path in self.folder.glob("arriving/0*"):
             content = path.read_bytes()
             synced = self._synced.get(path.name, 0)
-            kept = self.chance.randint(synced, len(content))
-            rest = bytes(self.chance.randint(0, len(content) - kept))
-            _write(after / "arriving" / path.name, content[:kept] + rest)
+            retained = self.chance.randint(synced, len(content))
+            rest = bytes(self.chance.randint(0, len(content) - retained))
+            _write(after / "arriving" / path.name, content[:retained] + rest)
         for path in self.folder.glob("storage/??/*"):
             content = path.read_bytes()
             left = [content, b"", bytes(len(content)), None]
@@ -314,7 +314,7 @@ async def test_a_damaged_record_is_logged_and_does_not_affect_others(tmp_path: P
 async def test_a_torn_last_record_is_ignored_silently(tmp_path: Path) -> None:
     folder = tmp_path / "node"
     storage = opened(folder)
-    (kept,) = await put(storage, folder, b"kept")
+    (retained,) = await put(storage, folder, b"kept")
     after = crashed(folder, tmp_path / "after")
     (torn,) = await put(storage, folder, b"torn" * 100)
     whole = journals(folder)[0].read_bytes()
@@ -325,7 +325,7 @@ async def test_a_torn_last_record_is_ignored_silently(tmp_path: Path) -> None:
         path.write_bytes(whole[:length])
         with capture_logs() as lines:
             storage = opened(after)
-        assert await storage.missing([kept, torn]) == [torn]
+        assert await storage.missing([retained, torn]) == [torn]
         assert lines == []
         await storage.close()
 
@@ -394,11 +394,11 @@ async def test_an_object_is_rewritten_from_the_journal_after_a_failed_sync(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The system tells of it once, and may go on showing what never reached the disk."""
-    real, told = FileSystem.sync, []
+    real, reported = FileSystem.sync, []
 
     def fails_once(system: FileSystem) -> None:
-        if not told:
-            told.append(True)
+        if not reported:
+            reported.append(True)
             raise OSError(errno.EIO, os.strerror(errno.EIO))
         real(system)
 

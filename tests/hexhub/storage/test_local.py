@@ -204,13 +204,13 @@ def _age(path: Path, seconds: float) -> None:
 async def test_a_sweep_deletes_only_old_unreferenced_objects(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
-    kept = await _put(storage, spool, b"kept")
+    retained = await _put(storage, spool, b"kept")
     old = await _put(storage, spool, b"old")
     young = await _put(storage, spool, b"young")
-    for checksum in (kept, old):
+    for checksum in (retained, old):
         _age(_path(folder, checksum), 2 * DAY_S)
-    assert await storage.sweep({kept}, older_than_s=DAY_S) == 1
-    assert await _read(storage, kept) == b"kept"
+    assert await storage.sweep({retained}, older_than_s=DAY_S) == 1
+    assert await _read(storage, retained) == b"kept"
     assert await _read(storage, young) == b"young"
     with pytest.raises(NotFound):
         await storage.open(old)

@@ -15,7 +15,7 @@ from cluster import NoQuorum
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.storage import peers
 from hexhub.storage.local import Damaged
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 CONTENT = b"one object " * 200_000
 """More than one piece."""
@@ -23,7 +23,7 @@ NAME = hashlib.sha256(CONTENT).digest()
 
 
 async def test_a_put_returns_once_a_quorum_holds_the_object(tmp_path: Path) -> None:
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         assert sum(node.holds(NAME) for node in nodes) >= 2
         for node in nodes:
@@ -33,25 +33,25 @@ async def test_a_put_returns_once_a_quorum_holds_the_object(tmp_path: Path) -> N
 
 
 async def test_a_put_succeeds_while_a_minority_is_unavailable(tmp_path: Path) -> None:
-    async with several(tmp_path, 3) as nodes:
-        nodes[2].stop_answering()
+    async with storage_nodes(tmp_path, 3) as nodes:
+        nodes[2].stop_responding()
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         assert nodes[1].holds(NAME)
 
 
 async def test_without_a_quorum_a_put_is_refused(tmp_path: Path) -> None:
-    async with several(tmp_path, 3) as nodes:
-        nodes[1].stop_answering()
-        nodes[2].stop_answering()
+    async with storage_nodes(tmp_path, 3) as nodes:
+        nodes[1].stop_responding()
+        nodes[2].stop_responding()
         with pytest.raises(NoQuorum):
             await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
 async def test_a_joining_member_does_not_count_toward_the_quorum(tmp_path: Path) -> None:
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         nodes[1].role = nodes[2].role = "joining"
         for node in nodes[1:]:
-            node.stop_answering()
+            node.stop_responding()
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
@@ -59,7 +59,7 @@ async def test_a_stalled_member_does_not_count_toward_the_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(peers, "FRAME_TIMEOUT_S", 0.2)
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         for node in nodes[1:]:
             node.streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(NoQuorum):
@@ -69,7 +69,7 @@ async def test_a_stalled_member_does_not_count_toward_the_quorum(
 async def test_full_peer_disks_raise_storage_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
 
         def full(*_: object) -> None:
             raise OSError(errno.ENOSPC, "no room")
@@ -81,7 +81,7 @@ async def test_full_peer_disks_raise_storage_full(
 
 
 async def test_an_object_that_a_peer_has_is_renewed_without_a_transfer(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         old = time.time() - 1000
         os.utime(nodes[1].path(NAME), (old, old))
@@ -93,7 +93,7 @@ async def test_an_object_that_a_peer_has_is_renewed_without_a_transfer(tmp_path:
 
 
 async def test_concurrent_reads_fetch_a_missing_object_from_a_peer(tmp_path: Path) -> None:
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         await nodes[0].storage.keep(nodes[0].spooled(CONTENT))
         assert not nodes[1].holds(NAME)
         read = await asyncio.gather(*(nodes[1].read(NAME) for _ in range(5)))
@@ -102,13 +102,13 @@ async def test_concurrent_reads_fetch_a_missing_object_from_a_peer(tmp_path: Pat
 
 
 async def test_an_object_that_no_peer_has_is_not_found(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         with pytest.raises(NotFound):
             await nodes[0].storage.open(NAME)
 
 
 async def test_a_timed_out_peer_fetch_raises_unavailable(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         nodes[0].clock.timings.object_fetch_wait_s = 0.1
         nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(Unavailable, match="still being replicated"):
@@ -116,7 +116,7 @@ async def test_a_timed_out_peer_fetch_raises_unavailable(tmp_path: Path) -> None
 
 
 async def test_a_damaged_copy_is_repaired_from_a_peer(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[1].path(NAME).write_bytes(b"x" + CONTENT[1:])
         nodes[1].local._verified.discard(NAME)
@@ -126,7 +126,7 @@ async def test_a_damaged_copy_is_repaired_from_a_peer(tmp_path: Path) -> None:
 
 
 async def test_a_damaged_copy_is_never_passed_on(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         for node in nodes:
             node.path(NAME).write_bytes(b"x" + CONTENT[1:])
@@ -137,7 +137,7 @@ async def test_a_damaged_copy_is_never_passed_on(tmp_path: Path) -> None:
 
 
 async def test_a_peer_object_with_a_wrong_checksum_is_rejected(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[0].path(NAME).write_bytes(b"x" + CONTENT[1:])  # verified before: it is sent
         nodes[1].path(NAME).unlink()
@@ -147,7 +147,7 @@ async def test_a_peer_object_with_a_wrong_checksum_is_rejected(tmp_path: Path) -
 
 
 async def test_a_closed_storage_stops_serving_peers(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, _):
             await nodes[1].read(NAME)
@@ -159,7 +159,7 @@ async def test_a_closed_storage_stops_serving_peers(tmp_path: Path) -> None:
 
 
 async def test_a_sweep_waits_for_a_member_that_is_unavailable_or_behind(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[0].applied = nodes[1].applied = 7
 
@@ -177,7 +177,7 @@ async def test_a_sweep_waits_for_a_member_that_is_unavailable_or_behind(tmp_path
 @pytest.mark.parametrize("frame", [b"", b"\xc1", b"\x01", b"\x93\xa3Get\x01\x02"])
 async def test_a_malformed_peer_message_closes_the_stream(tmp_path: Path, frame: bytes) -> None:
     async with (
-        several(tmp_path, 2) as nodes,
+        storage_nodes(tmp_path, 2) as nodes,
         nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer),
     ):
         await writer.write(frame)

@@ -8,12 +8,12 @@ import pytest
 from cluster import NoQuorum
 from hexhub.sites.shared.operations import health_checks
 from hexhub.storage import reachability
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 
 @pytest.fixture
 async def nodes(tmp_path):
-    async with several(tmp_path, 3) as nodes:
+    async with storage_nodes(tmp_path, 3) as nodes:
         yield nodes
 
 
@@ -25,11 +25,11 @@ async def delays(node):
 
 async def test_a_voter_waits_until_its_address_reaches_it(nodes):
     address = nodes[0].address
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     assert await delays(nodes[0]) == (True, True)
     nodes[0].address = address
     assert await delays(nodes[0]) == (False, False)
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     assert await delays(nodes[0]) == (False, False)
 
 
@@ -39,9 +39,9 @@ async def test_another_member_at_the_former_address_does_not_count(nodes):
 
 
 async def test_a_copy_on_the_wrong_member_does_not_count_toward_the_quorum(tmp_path):
-    async with several(tmp_path, 4) as nodes:
+    async with storage_nodes(tmp_path, 4) as nodes:
         nodes[2].address = nodes[1].address
-        nodes[3].stop_answering()
+        nodes[3].stop_responding()
         with pytest.raises(NoQuorum):
             await nodes[0].storage.put(nodes[0].spooled(b"content"))
 
@@ -51,20 +51,20 @@ async def test_a_copy_on_the_wrong_member_does_not_count_toward_the_quorum(tmp_p
     [{"reachable": False}, {"schema": 3}, {"role": "replica"}, {"address": ("127.0.0.1", 1)}],
 )
 async def test_dead_older_and_replica_peers_cause_no_delay(nodes, state):
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     for peer in nodes[1:]:
         vars(peer).update(state)
     assert await delays(nodes[0]) == (False, False)
 
 
 async def test_a_replica_does_not_wait(nodes):
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     nodes[0].role = "replica"
     assert await delays(nodes[0]) == (False, False)
 
 
 async def test_voters_that_connect_later_delay_writes_but_do_not_interrupt_reads(nodes):
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     nodes[1].reachable = nodes[2].reachable = False
     assert await delays(nodes[0]) == (False, False)
     nodes[1].reachable = True
@@ -72,8 +72,8 @@ async def test_voters_that_connect_later_delay_writes_but_do_not_interrupt_reads
 
 
 async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path):
-    async with several(tmp_path, 2) as nodes:
-        nodes[0].stop_answering()
+    async with storage_nodes(tmp_path, 2) as nodes:
+        nodes[0].stop_responding()
         assert await delays(nodes[0]) == (True, True)
         nodes[0].clock.advance(reachability.READ_DELAY_MAX_S)
         assert await delays(nodes[0]) == (False, True)
@@ -87,7 +87,7 @@ async def test_both_health_checks_fail_until_the_voter_is_reached(hub, nodes):
         return [(await check(call))[1] for check in (health_checks.read, health_checks.ready)]
 
     address = nodes[0].address
-    nodes[0].stop_answering()
+    nodes[0].stop_responding()
     assert await statuses() == [503, 503]
     nodes[0].address = address
     assert await statuses() == [200, 200]

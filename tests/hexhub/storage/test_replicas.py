@@ -16,7 +16,7 @@ from hexhub.storage.backends import backend_of
 from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import backdate
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 A, B, C = (letter * 1000 for letter in (b"a", b"b", b"c"))
 
@@ -27,7 +27,7 @@ def name(content):
 
 @pytest.fixture
 async def nodes(tmp_path):
-    async with several(tmp_path, 4) as nodes:
+    async with storage_nodes(tmp_path, 4) as nodes:
         nodes[3].role = "replica"
         yield nodes
 
@@ -58,10 +58,10 @@ async def evict(replica, size_max, after_s=replica_cache.IN_USE_S):
 @pytest.mark.parametrize("uploader", [0, 3])
 async def test_only_voters_count_toward_the_quorum(nodes, voters, uploader):
     node = nodes[uploader]
-    voters[2].stop_answering()
+    voters[2].stop_responding()
     await node.storage.put(node.spooled(A))
     assert [voter.holds(name(A)) for voter in voters] == [True, True, False]
-    voters[1].stop_answering()
+    voters[1].stop_responding()
     await node.storage._pool._close_idle("n2")
     with pytest.raises(NoQuorum):
         await node.storage.put(node.spooled(B))
@@ -124,7 +124,7 @@ async def test_a_disconnected_replica_evicts_nothing_and_records_no_damage(voter
     await store(voters, A, B)
     await replica.cache.put(replica.spooled(A))
     for voter in voters:
-        voter.stop_answering()
+        voter.stop_responding()
         voter.reachable = False
     assert await evict(replica, 0) == {A}
     assert await replica.read(name(A)) == A
@@ -196,7 +196,7 @@ async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
     await last.storage.fetch(name(A))
     assert await copy.run({name(A)}, 0)
     for node in nodes[2:]:
-        node.stop_answering()
+        node.stop_responding()
     replica.clock.timings.copy_no_response_s = 0
     with pytest.raises(Unavailable, match="cannot list the objects on n3"):
         await copy.run({name(A)}, 0)

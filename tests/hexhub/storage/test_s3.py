@@ -124,19 +124,19 @@ async def test_a_failed_multipart_upload_is_aborted(
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "message"),
     [({"name": "no-such-bucket"}, "no such bucket"), ({"prefix": "ok"}, None)],
 )
 async def test_the_startup_check_reports_a_misconfigured_bucket(
-    s3_server: str, change: dict[str, str], said: str | None
+    s3_server: str, change: dict[str, str], message: str | None
 ) -> None:
     bucket = replace(await buckets.make_bucket(s3_server), **change)  # type: ignore[arg-type]
     storage = await S3Storage.connect(bucket)
-    if said is None:
+    if message is None:
         await storage.check()
         assert [each async for each in storage.names()] == []
     else:
-        with pytest.raises(CannotStart, match=said) as refused:
+        with pytest.raises(CannotStart, match=message) as refused:
             await storage.check()
         assert "example" not in str(refused.value)
     await storage.close()
@@ -210,14 +210,14 @@ async def test_an_erased_object_leaves_no_version(
 ) -> None:
     storage, _ = versioned
     monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))
-    swept, kept = await put(storage, spool, b"secret"), await put(storage, spool, b"kept")
+    swept, retained = await put(storage, spool, b"secret"), await put(storage, spool, b"kept")
     await put(storage, spool, b"secret")
-    assert await storage.sweep([kept], older_than_s=-60) == 1
+    assert await storage.sweep([retained], older_than_s=-60) == 1
     assert await versions(storage) == 4  # the sweep leaves them to the bucket's own rules
     await storage.erase(swept)
     assert await versions(storage) == 1
     await storage.erase(swept)
-    await storage.erase(kept)
+    await storage.erase(retained)
     assert await versions(storage) == 0
 
 

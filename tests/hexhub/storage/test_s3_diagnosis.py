@@ -140,12 +140,12 @@ async def test_a_fatal_s3_mistake_names_its_cause_and_setting(
 
 
 async def test_a_wrong_region_is_detected_and_disables_redirects(connect):
-    for changes, wrong in (({}, False), ({"AWS_REGION": "us-west-2"}, True)):
+    for changes, invalid in (({}, False), ({"AWS_REGION": "us-west-2"}, True)):
         async with connect("https", changes) as storage:
             storage.redirects = True
             await storage.check()
-            assert storage.wrong_region == wrong
-            assert (await storage.redirect(bytes(32)) is None) == wrong
+            assert storage.wrong_region == invalid
+            assert (await storage.redirect(bytes(32)) is None) == invalid
 
 
 async def test_a_wrong_port_is_diagnosed(connect, servers):

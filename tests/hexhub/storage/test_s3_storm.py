@@ -27,7 +27,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(s3_client, "TRIES", 1)  # so that a fault is felt, and not smoothed over
 
 
-async def weather(faults: Faults, chance: random.Random, over: asyncio.Event) -> None:
+async def inject_faults(faults: Faults, chance: random.Random, over: asyncio.Event) -> None:
     """One ill after another, until it is over: now a request fails, now an answer is cut."""
     seen = 0
     while not over.is_set():
@@ -65,7 +65,7 @@ async def fetch(hub: TestHub, count: int, over: asyncio.Event) -> int:
     return came
 
 
-async def whole(hub: TestHub, number: int) -> bool:
+async def is_complete(hub: TestHub, number: int) -> bool:
     """Whether a release is there with everything of it. One that is there by half fails."""
     name = f"storm_{number}"
     shown = (await hub.nobody.get(f"/api/packages/{name}/releases/1.0.0")).status
@@ -100,7 +100,7 @@ async def test_publishes_are_atomic_under_random_s3_failures(
         statuses = list(await asyncio.gather(*(publish(mara, number) for number in range(AT_ONCE))))
         assert sorted(set(statuses)) == [201, 503]
         around = [
-            asyncio.create_task(weather(faults, chance, over)),
+            asyncio.create_task(inject_faults(faults, chance, over)),
             asyncio.create_task(fetch(hub, count, over)),
         ]
         for first in range(AT_ONCE, count, AT_ONCE):
@@ -109,9 +109,9 @@ async def test_publishes_are_atomic_under_random_s3_failures(
         over.set()
         await asyncio.gather(*around)
         assert set(statuses) == {201, 503}
-        there = [await whole(hub, number) for number in range(count)]
+        there = [await is_complete(hub, number) for number in range(count)]
         assert there == [status == 201 for status in statuses]
         for number, done in enumerate(there):
             if not done:
                 assert await publish(mara, number) == 201
-        assert all([await whole(hub, number) for number in range(count)])
+        assert all([await is_complete(hub, number) for number in range(count)])

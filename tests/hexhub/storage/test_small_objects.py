@@ -12,13 +12,13 @@ import pytest
 
 from hexhub.errors import StorageFull
 from hexhub.storage import Spooled, peers, stream_pool
-from tests.hexhub.storage.several import One, several
+from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 
 
-class Opened:
+class StreamCounter:
     """Counts the streams that a node opens."""
 
-    def __init__(self, node: One, monkeypatch: pytest.MonkeyPatch) -> None:
+    def __init__(self, node: StorageNode, monkeypatch: pytest.MonkeyPatch) -> None:
         self.count = 0
         real = node.streams.meet
 
@@ -29,7 +29,7 @@ class Opened:
         monkeypatch.setattr(node.streams, "meet", meet)
 
 
-def small(node: One, number: int) -> Spooled:
+def small(node: StorageNode, number: int) -> Spooled:
     content = f"object {number} ".encode() * 1000
     path = node.folder / "spool" / f"small{number}"
     return Spooled(path, len(content), hashlib.sha256(content).digest(), content)
@@ -38,8 +38,8 @@ def small(node: One, number: int) -> Spooled:
 async def test_consecutive_small_objects_reuse_one_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with several(tmp_path, 2) as nodes:
-        opened = Opened(nodes[0], monkeypatch)
+    async with storage_nodes(tmp_path, 2) as nodes:
+        opened = StreamCounter(nodes[0], monkeypatch)
         for number in range(5):
             spooled = small(nodes[0], number)
             await nodes[0].storage.put(spooled)
@@ -52,8 +52,8 @@ async def test_consecutive_small_objects_reuse_one_stream(
 async def test_a_stream_that_has_ended_meanwhile_is_replaced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with several(tmp_path, 2) as nodes:
-        opened = Opened(nodes[0], monkeypatch)
+    async with storage_nodes(tmp_path, 2) as nodes:
+        opened = StreamCounter(nodes[0], monkeypatch)
         await nodes[0].storage.put(small(nodes[0], 1))
         for task in list(nodes[1].storage._serving):
             task.cancel()
@@ -66,7 +66,7 @@ async def test_a_removed_member_cannot_use_an_existing_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with (
-        several(tmp_path, 2) as nodes,
+        storage_nodes(tmp_path, 2) as nodes,
         nodes[1].streams.open("n1", peers.SERVICE) as (reader, writer),
     ):
         asks = msgspec.msgpack.encode(peers.Get(bytes(32)))
@@ -85,14 +85,14 @@ async def test_an_older_member_receives_small_objects_through_a_separate_request
 
     async def older(_: object, reader: Any, writer: Any) -> None:
         while (frame := await reader.read()) is not None:
-            asked = msgspec.msgpack.decode(frame)
+            request = msgspec.msgpack.decode(frame)
             await writer.write(peers.SEND)
             piece = await reader.read()
-            assert len(piece) == asked["size"]
+            assert len(piece) == request["size"]
             got.append(piece)
             await writer.write(peers.KEPT)
 
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         nodes[1].streams.serve(peers.SERVICE, older)
         for number in range(2):
             await nodes[0].storage.put(small(nodes[0], number))
@@ -102,8 +102,8 @@ async def test_an_older_member_receives_small_objects_through_a_separate_request
 async def test_a_full_peer_disk_is_reported_and_the_stream_is_reused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with several(tmp_path, 2) as nodes:
-        opened = Opened(nodes[0], monkeypatch)
+    async with storage_nodes(tmp_path, 2) as nodes:
+        opened = StreamCounter(nodes[0], monkeypatch)
         put = nodes[1].local.put
 
         async def full(spooled: Spooled) -> None:
@@ -118,10 +118,10 @@ async def test_a_full_peer_disk_is_reported_and_the_stream_is_reused(
 
 
 async def test_an_object_with_a_wrong_checksum_is_not_stored(tmp_path: Path) -> None:
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer):
-            wrong = peers.Put(bytes(32), 4, data=b"oops")
-            await writer.write(msgspec.msgpack.encode(wrong))
+            invalid = peers.Put(bytes(32), 4, data=b"oops")
+            await writer.write(msgspec.msgpack.encode(invalid))
             assert await reader.read() is None
         assert not list((nodes[1].folder / "storage").glob("??/*"))
 
@@ -130,7 +130,7 @@ async def test_the_number_of_idle_streams_is_limited(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stream_pool, "IDLE_MAX", 1)
-    async with several(tmp_path, 2) as nodes:
+    async with storage_nodes(tmp_path, 2) as nodes:
         puts = [nodes[0].storage.put(small(nodes[0], number)) for number in range(3)]
         await asyncio.gather(*puts)
         assert len(nodes[0].storage._pool._idle["n2"]) == 1

@@ -39,13 +39,13 @@ class Address:
 async def address() -> AsyncIterator[Address]:
     address = Address()
 
-    async def answer(request: web.BaseRequest) -> web.Response:
+    async def handle(request: web.BaseRequest) -> web.Response:
         address.asked.append(request.raw_path)
         if request.raw_path == "/moved":
             return web.Response(status=302, headers={"Location": "/all.zip"})
         return web.Response(status=address.status, body=address.body)
 
-    server = RawTestServer(answer, host="127.0.0.1")
+    server = RawTestServer(handle, host="127.0.0.1")
     await server.start_server()
     address.url = str(server.make_url("/all.zip"))
     yield address
@@ -103,10 +103,10 @@ async def test_the_feed_trusts_a_configured_private_ca(
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
 
-    async def answer(request: web.BaseRequest) -> web.Response:
+    async def handle(request: web.BaseRequest) -> web.Response:
         return web.Response(body=json.dumps(advisory()).encode())
 
-    server = RawTestServer(answer, scheme="https", host="localhost")
+    server = RawTestServer(handle, scheme="https", host="localhost")
     await server.start_server(ssl=context)
     url = str(server.make_url("/all.zip"))
     with pytest.raises(aiohttp.ClientError):

@@ -67,8 +67,8 @@ async def test_concurrent_sealers_produce_one_valid_chain(hub: TestHub, mara: Pe
     await audit_chain.seal_waiting(hub.hub.store)
 
     lines = await exported(hub)
-    made = [line["params"]["name"] for line in lines if line["action"] == "key.generate"]
-    assert sorted(made) == sorted(["test", *(f"key-{number}" for number in range(30))])
+    created = [line["params"]["name"] for line in lines if line["action"] == "key.generate"]
+    assert sorted(created) == sorted(["test", *(f"key-{number}" for number in range(30))])
     assert audit.verify(iter(lines)) == len(lines)
 
 

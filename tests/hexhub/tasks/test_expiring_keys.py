@@ -21,7 +21,7 @@ async def hook(hub: TestHub, organization: str) -> None:
     await hub.hub.store.transact(webhooks.add, OPERATOR, *arguments)
 
 
-def mails(hub: TestHub) -> list[tuple[str, str]]:
+def queued_emails(hub: TestHub) -> list[tuple[str, str]]:
     with hub.hub.store.view() as view:
         found = [row for row in view.scan(Mail) if row.template == "key_expiring"]
     return [(mail.to, mail.values["day"]) for mail in found]
@@ -48,12 +48,12 @@ async def test_one_reminder_is_sent_a_week_before_a_key_expires(
     assert await expiring_keys.send_reminders(store, end - timedelta(days=8)) == 0
     assert await expiring_keys.send_reminders(store, end - timedelta(days=6)) == 2
     assert await expiring_keys.send_reminders(store, end - timedelta(days=5)) == 0
-    assert mails(hub) == [("mara@example.org", f"{end:%Y-%m-%d}")] * 2
+    assert queued_emails(hub) == [("mara@example.org", f"{end:%Y-%m-%d}")] * 2
 
 
 async def test_no_reminder_is_sent_for_an_expired_key(hub: TestHub, end: datetime) -> None:
     assert await expiring_keys.send_reminders(hub.hub.store, end + timedelta(minutes=1)) == 0
-    assert mails(hub) == []
+    assert queued_emails(hub) == []
 
 
 async def test_a_key_created_after_a_run_gets_a_reminder(hub: TestHub, end: datetime) -> None:
@@ -73,9 +73,11 @@ async def test_the_key_expiry_event_matches_its_documentation(hub: TestHub, end:
 
     assert [row.organization for row in rows] == ["", "", "acme"]
     assert len({row.id for row in rows}) == 2, "one id for each event"
-    for (made, row), record in zip(found, records, strict=True):
+    for (created, row), record in zip(found, records, strict=True):
         assert record is not None
-        event = json.loads(webhooks_payloads.build_body(made, row, record, "https://hub.example"))
+        event = json.loads(
+            webhooks_payloads.build_body(created, row, record, "https://hub.example")
+        )
         assert event["actor"] == {"type": "hub", "name": None}
         assert event["data"].keys() == examples()["key.expiring"][1].keys()
         name = "acme" if event["organization"] else "mara"

@@ -13,7 +13,7 @@ from tests.hexhub.hubs import TestHub
 PASSWORD = "a good password"
 
 
-async def leaves(hub: TestHub, name: str) -> None:
+async def deprovision(hub: TestHub, name: str) -> None:
     """Somebody is suspended as by the company, which wins over the last administrator."""
 
     def switch_off(tx):
@@ -22,7 +22,7 @@ async def leaves(hub: TestHub, name: str) -> None:
     await hub.hub.store.revoke(switch_off)
 
 
-async def look(hub: TestHub) -> list[tuple[str, str]]:
+async def run_check(hub: TestHub) -> list[tuple[str, str]]:
     """What the leader does every few minutes; all mails so far."""
     await missing_administrators.notify_operators(
         hub.hub.store, "operator@example.org", hub.hub.now()
@@ -36,26 +36,26 @@ async def test_an_organization_without_an_administrator_is_reported_once(hub: Te
     await hub.user("boss", admin=True, password=PASSWORD)
     mara, _ = await hub.user("mara"), await hub.user("lena")
     await hub.organization("acme", mara, lena="write")
-    assert await look(hub) == []
+    assert await run_check(hub) == []
     browser = Browser(hub)
     await browser.sign_in("boss", PASSWORD)
     assert "No active administrator" not in (await browser.get("/admin")).text
-    await leaves(hub, "mara")
-    told = [("boss@example.org", "acme")]
-    assert await look(hub) == told
-    assert await look(hub) == told
+    await deprovision(hub, "mara")
+    emails = [("boss@example.org", "acme")]
+    assert await run_check(hub) == emails
+    assert await run_check(hub) == emails
     assert "No active administrator for acme" in (await browser.get("/admin")).text
     await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
-    assert await look(hub) == told
-    await leaves(hub, "mara")
-    assert await look(hub) == told * 2
+    assert await run_check(hub) == emails
+    await deprovision(hub, "mara")
+    assert await run_check(hub) == emails * 2
 
 
 async def test_a_hub_without_an_administrator_emails_the_operator(hub: TestHub) -> None:
-    assert await look(hub) == []  # nobody is there yet
+    assert await run_check(hub) == []  # nobody is there yet
     await hub.user("boss", admin=True)
-    await leaves(hub, "boss")
-    assert await look(hub) == [("operator@example.org", "this hub")]
+    await deprovision(hub, "boss")
+    assert await run_check(hub) == [("operator@example.org", "this hub")]
     with hub.hub.store.view() as view:
         assert view.get(User, "boss").admin
 

@@ -45,12 +45,12 @@ async def checks(hub: TestHub, mara: Person) -> ProjectChecks:
     return checks
 
 
-async def learn(hub: TestHub, **changed: object) -> None:
+async def import_advisory(hub: TestHub, **changed: object) -> None:
     entry = osv.read(advisory(**changed))
     await hub.hub.store.transact(advisories.put, OPERATOR, [entry], hub.hub.now())
 
 
-def mails(hub: TestHub) -> list[Mail]:
+def queued_emails(hub: TestHub) -> list[Mail]:
     with hub.hub.store.view() as view:
         return [mail for mail in view.scan(Mail) if mail.template == "project_affected"]
 
@@ -58,33 +58,35 @@ def mails(hub: TestHub) -> list[Mail]:
 async def test_an_advisory_sends_one_email_despite_repeated_imports(
     hub: TestHub, checks: ProjectChecks
 ) -> None:
-    await learn(hub)
+    await import_advisory(hub)
     await checks.check_changed()
-    (mail,) = mails(hub)
+    (mail,) = queued_emails(hub)
     written = text.render_email(mail.template, mail.values, "https://hub.example").text
     assert "- acme/shop (main): acorn 1.0.0: EEF-CVE-2026-0001, " in written
     assert "; 1.2.0 is clean" in written
     assert "blog" not in written
 
-    await learn(hub)
-    await learn(hub, summary="The same, in other words")
+    await import_advisory(hub)
+    await import_advisory(hub, summary="The same, in other words")
     await checks.check_changed()
-    assert len(mails(hub)) == 1
+    assert len(queued_emails(hub)) == 1
 
 
 async def test_later_findings_wait_for_the_next_daily_digest(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
-    await learn(hub)
+    await import_advisory(hub)
     await checks.check_changed()
     retired = {"reason": "security", "message": "do not use"}
-    answer = await mara.post("/api/packages/acorn/releases/1.2.0/retire", retired)
-    assert answer.status == 204
+    response = await mara.post("/api/packages/acorn/releases/1.2.0/retire", retired)
+    assert response.status == 204
     await checks.check_changed()
-    assert len(mails(hub)) == 1
+    assert len(queued_emails(hub)) == 1
     hub.clock.ahead += DAY
     await checks.check_old()
-    assert "acme/blog (main): acorn 1.2.0: do not use (high)" in mails(hub)[1].values["line00"]
+    assert (
+        "acme/blog (main): acorn 1.2.0: do not use (high)" in queued_emails(hub)[1].values["line00"]
+    )
     with hub.hub.store.view() as view:
         row = view.get(ProjectFindings, "acme", "blog", "main")
     assert [day.high for day in row.days] == [1, 1]
@@ -99,7 +101,7 @@ async def test_a_delayed_digest_omits_organizations_that_the_user_left(
     await mara.post("/api/orgs/acme/members", {"name": "olaf", "role": "admin"})
     await olaf.publish(tarball("ledger", "1.0.0", {"a": b""}), repository="beta")
     await mara.put(PATH.format("books"), data=mix_lock({"beta/ledger": "1.0.0"}))
-    await learn(hub)
+    await import_advisory(hub)
     await checks.check_changed()
     retired = {"reason": "security", "message": "do not use"}
     await olaf.post("/api/repos/beta/packages/ledger/releases/1.0.0/retire", retired)
@@ -110,28 +112,31 @@ async def test_a_delayed_digest_omits_organizations_that_the_user_left(
     await checks.check_old()
 
     def packages_in_second_digest(name: str) -> list[str]:
-        later = [mail for mail in mails(hub) if mail.username == name][1:]
+        later = [mail for mail in queued_emails(hub) if mail.username == name][1:]
         return sorted(line.split()[2] for mail in later for line in mail.values.values())
 
     assert packages_in_second_digest("mara") == expected
     assert packages_in_second_digest("olaf") == ["acorn", "beta/ledger"]
-    assert [mail.requires for mail in mails(hub) if mail.username == "olaf"][1] == ("acme", "beta")
+    assert [mail.requires for mail in queued_emails(hub) if mail.username == "olaf"][1] == (
+        "acme",
+        "beta",
+    )
 
 
 async def test_findings_reported_at_upload_are_omitted_from_the_digest(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
-    await learn(hub)
+    await import_advisory(hub)
     await mara.put(PATH.format("new"), data=mix_lock({"acorn": "1.0.0"}))
     await checks.check_changed()
-    assert [mail.values.get("line01") for mail in mails(hub)] == [None]
+    assert [mail.values.get("line01") for mail in queued_emails(hub)] == [None]
 
 
 async def test_an_upload_that_first_sees_an_advisory_sends_the_alert(hub, mara, checks):
-    await learn(hub)
+    await import_advisory(hub)
     await mara.put(PATH.format("shop"), data=mix_lock({"acorn": "1.0.0"}))
     await checks.check_changed()
-    (mail,) = mails(hub)
+    (mail,) = queued_emails(hub)
     assert "acme/shop (main): acorn 1.0.0" in mail.values["line00"]
 
 
@@ -158,7 +163,7 @@ async def test_an_organization_rule_triggers_a_project_alert(
     rule = release_rules.build_rule("deny", "core", None, None, hub.hub.now(), repository="acme")
     await hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     await checks.check_changed()
-    assert "acme/core 1.0.0" in mails(hub)[0].values["line00"]
+    assert "acme/core 1.0.0" in queued_emails(hub)[0].values["line00"]
 
 
 async def test_stale_branches_are_deleted_except_the_main_branch(
@@ -183,17 +188,17 @@ async def test_an_accepted_advisory_is_reported_once_the_acceptance_expires(hub,
     terms = {"reason": "Unused", "expires_on": str((hub.hub.now() + DAY).date())}
     await mara.put("/api/orgs/acme/accepted-advisories/CVE-2026-0001", terms)
     assert len(checks.affected_branches()) == 2
-    await learn(hub, id="GHSA-aaaa")
+    await import_advisory(hub, id="GHSA-aaaa")
     await checks.check_changed()
-    assert mails(hub) == []
+    assert queued_emails(hub) == []
     hub.clock.ahead += 2 * DAY
     await checks.check_old()
-    assert len(mails(hub)) == 1
+    assert len(queued_emails(hub)) == 1
 
     hub.clock.ahead += DAY
-    await learn(hub)  # an alias is no new finding
+    await import_advisory(hub)  # an alias is no new finding
     await checks.check_changed()
-    assert len(mails(hub)) == 1
+    assert len(queued_emails(hub)) == 1
 
 
 async def test_a_failing_project_is_retried_and_does_not_block_the_others(
@@ -209,10 +214,10 @@ async def test_a_failing_project_is_retried_and_does_not_block_the_others(
         await check_branch(check, key, *more)
 
     monkeypatch.setattr(checks, "_check_branch", fail_first)
-    await learn(hub)
+    await import_advisory(hub)
     with pytest.raises(BatchFailed, match="acme/broken/main"):
         await checks.check_changed()
-    assert len(mails(hub)) == 1
+    assert len(queued_emails(hub)) == 1
     await checks.check_changed()
     assert checked == ["broken", "shop", "broken"]
 

@@ -36,28 +36,28 @@ async def rules(hub: TestHub, package: str = "", **given: object) -> Retention:
     return await hub.hub.store.transact(retention.put, OPERATOR, row, hub.hub.now())
 
 
-async def going(hub: TestHub, **given: object) -> Mapping[str, list[str]]:
+async def releases_to_expire(hub: TestHub, **given: object) -> Mapping[str, list[str]]:
     row = retention.build_policy("acme", "", given, hub.hub.now())
     return await retention_task.preview(hub.hub.store, row, hub.hub.now())
 
 
 async def test_only_old_releases_beyond_the_keep_count_expire(hub: TestHub, mara: Person) -> None:
-    assert await going(hub, keep=1, keep_days=1) == {}  # nothing is old enough
+    assert await releases_to_expire(hub, keep=1, keep_days=1) == {}  # nothing is old enough
     hub.clock.ahead = timedelta(days=100)
-    assert await going(hub, keep=1) == {
+    assert await releases_to_expire(hub, keep=1) == {
         "core": ["1.1.0-dev.1", "1.0.0-dev.3", "1.0.0-dev.2", "1.0.0-dev.1"]
     }
-    assert await going(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
-    assert await going(hub, keep=1, keep_days=200) == {}
-    assert "1.0.0" not in (await going(hub, keep=1, only="all"))["core"]
+    assert await releases_to_expire(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
+    assert await releases_to_expire(hub, keep=1, keep_days=200) == {}
+    assert "1.0.0" not in (await releases_to_expire(hub, keep=1, only="all"))["core"]
 
 
 async def test_a_replaced_release_is_as_old_as_its_tarball(hub, mara):
     hub.clock.ahead = timedelta(days=100)
-    assert await going(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
+    assert await releases_to_expire(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
     changed = package("core", "1.0.0-dev.1", "changed")
     assert (await mara.publish(changed, repository="acme", replace=True)).status == 200
-    assert await going(hub, keep=4) == {}
+    assert await releases_to_expire(hub, keep=4) == {}
 
 
 async def test_releases_in_use_do_not_expire(hub: TestHub, mara: Person) -> None:
@@ -68,14 +68,14 @@ async def test_releases_in_use_do_not_expire(hub: TestHub, mara: Person) -> None
     day = (hub.hub.now() - timedelta(days=80)).date().isoformat()
     counts = {("acme", "core", "1.0.0-dev.1", day): 1}
     await hub.hub.store.transact(downloads.add, counts)
-    assert await going(hub, keep=1) == {"core": ["1.1.0-dev.1", "1.0.0-dev.3"]}
+    assert await releases_to_expire(hub, keep=1) == {"core": ["1.1.0-dev.1", "1.0.0-dev.3"]}
     sums = "0" * 64
     lock = (
         f'%{{"core": {{:hex, :core, "1.0.0-dev.3", "{sums}", [:mix], [], "hexpm:acme", "{sums}"}}}}'
     )
     sent = await mara.put("/api/orgs/acme/projects/shop/lock", data=lock.encode())
     assert sent.status in (200, 201), sent.body
-    assert await going(hub, keep=1) == {"core": ["1.1.0-dev.1"]}
+    assert await releases_to_expire(hub, keep=1) == {"core": ["1.1.0-dev.1"]}
 
 
 async def test_expired_releases_are_reported_and_restorable_for_a_week(
@@ -114,7 +114,7 @@ async def test_a_package_policy_overrides_the_organization_policy(
 ) -> None:
     hub.clock.ahead = timedelta(days=100)
     await rules(hub, "core", keep=5)
-    assert await going(hub, keep=1) == {}
+    assert await releases_to_expire(hub, keep=1) == {}
 
 
 async def test_the_api_previews_sets_and_deletes_a_retention_policy(

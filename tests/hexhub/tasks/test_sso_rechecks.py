@@ -57,7 +57,7 @@ async def mara(hub, acme):
     return await hub.key("mara", "api")
 
 
-async def look(hub, after=timedelta()):
+async def run_rechecks(hub, after=timedelta()):
     """What the leader does every minute, some time from now."""
     hub.clock.ahead += after
     now = hub.hub.now()
@@ -94,13 +94,13 @@ async def works(person):
 async def test_users_are_rechecked_hourly_with_an_encrypted_refresh_token(hub, acme, mara):
     (first,) = acme.tokens
     assert first.encode() not in only(hub, Identity).refresh_token
-    await look(hub, HOUR / 2)
+    await run_rechecks(hub, HOUR / 2)
     assert "refresh" not in acme.asked
-    await look(hub, HOUR / 2)
-    await look(hub)
+    await run_rechecks(hub, HOUR / 2)
+    await run_rechecks(hub)
     assert acme.asked.count("refresh") == 1
     assert acme.tokens != [first]
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert acme.asked.count("refresh") == 2
     assert only(hub, Identity).lapsed_at is None
 
@@ -117,12 +117,12 @@ async def test_a_restored_hub_postpones_the_use_of_its_originals_tokens(tmp_path
     assert (await asyncio.to_thread(run, "backup", "restore", file, environ=environ)).code == 0
     async with operated(tmp_path / "copy", **settings) as node:
         acme.now = node.hub.clock.now
-        await look(node.hub, 2 * HOUR)
+        await run_rechecks(node.hub, 2 * HOUR)
         assert "refresh" not in acme.asked
         assert "hexhub takeover" in (await unchecked(node.hub))["mara"]
         if takes_over:
             assert (await node("takeover", "--yes")).code == 0
-        await look(node.hub, timedelta() if takes_over else DAY)
+        await run_rechecks(node.hub, timedelta() if takes_over else DAY)
         assert acme.asked.count("refresh") == 1
         assert not await unchecked(node.hub)
 
@@ -132,56 +132,56 @@ async def test_a_deprovisioned_user_loses_sessions_and_then_keys_until_signing_i
     assert (await browser.get("/dashboard")).status == 200
     known, acme.tokens = acme.tokens, []
     assert known
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert (await browser.get("/dashboard")).status == 303
     assert await works(mara)
     with hub.hub.store.view() as view:
         (mail,) = [row for row in view.scan(Mail) if row.template == "sign_in_again"]
     assert mail.to == "mara@acme.example"
-    await look(hub, 2 * DAY)
+    await run_rechecks(hub, 2 * DAY)
     assert await works(mara)
-    await look(hub, DAY)
+    await run_rechecks(hub, DAY)
     assert not await works(mara)
     await sign_in(hub, acme)
     assert await works(mara)
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert await works(mara)
 
 
 async def test_signing_in_during_the_grace_period_prevents_suspension(hub, acme, mara):
     acme.tokens = []
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     await sign_in(hub, acme)
-    await look(hub, HOUR)
-    await look(hub, 4 * DAY)
+    await run_rechecks(hub, HOUR)
+    await run_rechecks(hub, 4 * DAY)
     assert await works(mara)
 
 
 @pytest.mark.parametrize("fault", ["away", "token_endpoint_fails", "secret"])
 async def test_an_outage_or_a_rejected_client_suspends_no_one(hub, acme, mara, fault):
     await add_user(hub, acme, "lena")
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     healthy = getattr(acme, fault)
     setattr(acme, fault, True)
     for _ in range(5):
-        await look(hub, 2 * DAY)
+        await run_rechecks(hub, 2 * DAY)
     assert lapsed(hub) == []
     assert list(await unchecked(hub)) == ["lena", "mara"]
     setattr(acme, fault, healthy)
     acme.tokens = []
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     setattr(acme, fault, True)
-    await look(hub, 5 * DAY)
+    await run_rechecks(hub, 5 * DAY)
     assert await works(mara)
     setattr(acme, fault, healthy)
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert not await works(mara)
 
 
 async def test_sign_in_does_not_enable_an_account_that_an_administrator_disabled(hub, acme, mara):
     acme.tokens = []
-    await look(hub, HOUR)
-    await look(hub, 4 * DAY)
+    await run_rechecks(hub, HOUR)
+    await run_rechecks(hub, 4 * DAY)
     await hub.disable("mara")
     browser = Browser(hub)
     page = await browser.get("/login/sso")
@@ -193,8 +193,8 @@ async def test_sign_in_does_not_enable_an_account_that_an_administrator_disabled
 async def test_rechecks_can_suspend_the_last_administrator(hub, acme, mara):
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
     acme.tokens = []
-    await look(hub, HOUR)
-    await look(hub, 4 * DAY)
+    await run_rechecks(hub, HOUR)
+    await run_rechecks(hub, 4 * DAY)
     assert only(hub, User).admin
     assert not await works(mara)
 
@@ -216,7 +216,7 @@ async def test_one_malformed_response_does_not_block_other_rechecks(hub, acme, m
     await sign_in(hub, acme)
     for odd in list(acme.tokens):
         acme.odd, acme.asked = [odd], []
-        await look(hub, HOUR)
+        await run_rechecks(hub, HOUR)
         assert acme.asked.count("refresh") == 2
         with hub.hub.store.view() as view:
             assert [row.lapsed_at for row in view.scan(Identity)] == [None, None]
@@ -231,11 +231,11 @@ async def test_a_user_cannot_stay_unconfirmed_while_others_are_confirmed(hub, ac
     lena = await add_user(hub, acme, "lena")
     acme.responses["1"] = response
     for _ in range(4):
-        await look(hub, HOUR)
+        await run_rechecks(hub, HOUR)
     assert (lapsed(hub), list(await unchecked(hub))) == ([], ["mara"])
-    await look(hub, DAY)
+    await run_rechecks(hub, DAY)
     assert lapsed(hub) == ["mara"]
-    await look(hub, 3 * DAY)
+    await run_rechecks(hub, 3 * DAY)
     assert (await works(mara), await works(lena)) == (False, True)
 
 
@@ -244,7 +244,7 @@ async def test_failing_users_do_not_block_the_suspension_of_others(hub, acme, ma
     lena = await add_user(hub, acme, "lena")
     acme.responses = {"1": (500, {}), "lena": (401, {"error": "invalid_grant"})}
     for delay in (HOUR, HOUR, 3 * DAY):
-        await look(hub, delay)
+        await run_rechecks(hub, delay)
     assert (await works(mara), await works(lena)) == (True, False)
 
 
@@ -254,7 +254,7 @@ async def test_a_long_refresh_token_survives_choosing_a_username(hub, acme):
     browser, page = await sign_in(hub, acme), "/login/sso/account"
     assert acme.tokens[0].encode() not in only(hub, PendingSignUp).data
     await browser.send(page, page, username="quinn", email="quinn@acme.example")
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert (acme.asked.count("refresh"), await unchecked(hub)) == (1, {})
     with hub.hub.store.view() as view:
         assert view.count(PendingSignUp) == 0
@@ -262,17 +262,17 @@ async def test_a_long_refresh_token_survives_choosing_a_username(hub, acme):
 
 async def test_a_user_in_the_grace_period_cannot_unlink(hub, acme, mara):
     acme.tokens = []
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     with pytest.raises(Invalid, match="Sign in with SSO again"):
         await hub.hub.store.transact(identities.unlink_own, OPERATOR, "mara", hub.hub.now())
 
 
 async def test_an_override_lasts_and_is_reported(hub, acme, mara):
     acme.tokens = []
-    await look(hub, HOUR)
-    await look(hub, 3 * DAY)
+    await run_rechecks(hub, HOUR)
+    await run_rechecks(hub, 3 * DAY)
     await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     assert await works(mara)
     assert "resumed by an administrator" in (await unchecked(hub))["mara"]
 
@@ -281,8 +281,8 @@ async def test_a_token_that_cannot_be_decrypted_suspends_no_one(hub, acme, mara)
     token = sso_rechecks.encrypt_token(hub.hub.store, os.urandom(32), acme.tokens[0])
     row = msgspec.structs.replace(only(hub, Identity), refresh_token=token)
     await hub.hub.store.transact(lambda tx: tx.put(row))
-    await look(hub, HOUR)
-    await look(hub, 4 * DAY)
+    await run_rechecks(hub, HOUR)
+    await run_rechecks(hub, 4 * DAY)
     assert await works(mara)
     assert "another root secret" in (await unchecked(hub))["mara"]
 
@@ -292,7 +292,7 @@ async def test_a_stale_root_secret_pauses_rechecks_and_refuses_sign_ins(hub, acm
         secret_rotation.rewrap, hub.hub.keys.root, os.urandom(32), lambda: os.urandom(12)
     )
     before = only(hub, Identity)
-    await look(hub, HOUR)
+    await run_rechecks(hub, HOUR)
     browser = Browser(hub)
     page = await browser.get("/login/sso")
     page = await browser.get(acme.visit(page.location).removeprefix(hub.hub.url))
@@ -325,7 +325,7 @@ async def test_no_token_is_spent_while_the_disk_is_full(hub, acme, mara, monkeyp
     with monkeypatch.context() as patch:
         patch.setattr(hub.hub.store, "_room", lambda: False)
         with pytest.raises(BatchFailed, match="too little space"):
-            await look(hub, HOUR)
+            await run_rechecks(hub, HOUR)
     assert "refresh" not in acme.asked
-    await look(hub)
+    await run_rechecks(hub)
     assert (acme.asked.count("refresh"), lapsed(hub)) == (1, [])

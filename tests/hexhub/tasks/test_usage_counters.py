@@ -60,7 +60,7 @@ async def test_downloads_of_a_deleted_release_are_dropped(
     assert _counted(hub) == 0
 
 
-class Unwilling:
+class FaultyStore:
     """A store that refuses, or waits, when told to."""
 
     def __init__(self, store: Any) -> None:
@@ -80,7 +80,7 @@ class Unwilling:
 
 
 async def test_counts_are_retained_after_a_failed_flush(hub: TestHub, release: Release) -> None:
-    store = Unwilling(hub.hub.store)
+    store = FaultyStore(hub.hub.store)
     counters = UsageCounters(store)  # type: ignore[arg-type]
     store.refuses = True
     for _ in range(3):
@@ -93,7 +93,7 @@ async def test_counts_are_retained_after_a_failed_flush(hub: TestHub, release: R
 
 
 async def test_downloads_during_a_flush_are_not_lost(hub: TestHub, release: Release) -> None:
-    store = Unwilling(hub.hub.store)
+    store = FaultyStore(hub.hub.store)
     store.go_on.clear()
     counters = UsageCounters(store)  # type: ignore[arg-type]
     counters.download(release, hub.hub.now())
@@ -109,7 +109,7 @@ async def test_downloads_during_a_flush_are_not_lost(hub: TestHub, release: Rele
 async def test_a_shutdown_during_a_flush_does_not_count_twice(
     hub: TestHub, release: Release
 ) -> None:
-    store = Unwilling(hub.hub.store)
+    store = FaultyStore(hub.hub.store)
     store.go_on.clear()
     counters = UsageCounters(store)  # type: ignore[arg-type]
     counters.download(release, hub.hub.now())

@@ -61,9 +61,9 @@ async def added(
             of.keys.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE)
         )
 
-    kept = (wrap(inbox.url.encode()), wrap(secret))
+    retained = (wrap(inbox.url.encode()), wrap(secret))
     return await of.store.transact(
-        webhooks.add, OPERATOR, organization, inbox.url, "json", ["release.*"], kept, of.now()
+        webhooks.add, OPERATOR, organization, inbox.url, "json", ["release.*"], retained, of.now()
     )
 
 
@@ -124,10 +124,10 @@ async def test_a_publish_arrives_signed(hub: TestHub, mara: Person, inbox: Recei
 async def test_two_secrets_sign_while_one_replaces_the_other(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
-    made = await added(hub, inbox)
+    created = await added(hub, inbox)
     of, nonce = hub.hub, os.urandom(sealed.NONCE_SIZE)
-    kept = sealed.wrap(of.keys.sealing_key, webhooks.PURPOSE, OTHER, nonce)
-    await of.store.transact(webhooks.change, OPERATOR, "acme", made.id, of.now(), secret=kept)
+    stored = sealed.wrap(of.keys.sealing_key, webhooks.PURPOSE, OTHER, nonce)
+    await of.store.transact(webhooks.change, OPERATOR, "acme", created.id, of.now(), secret=stored)
     async with sending(hub, "127.0.0.1"):
         await publish(mara, "1.0.0")
         (message,) = await inbox.until(1)
@@ -277,7 +277,7 @@ async def test_a_test_event_bypasses_the_backoff(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     hub.clock.stop()
-    made = await added(hub, inbox)
+    created = await added(hub, inbox)
     inbox.answers = [Response(status=500)]
     async with sending(hub, "127.0.0.1") as sender:
         await publish(mara, "1.0.0")
@@ -288,7 +288,7 @@ async def test_a_test_event_bypasses_the_backoff(
         await eventually(lambda: not sender._work)  # deliveries outlive the task's run
         assert len(inbox.messages) == 1
         await hub.hub.store.transact(
-            webhooks.queue_test_event, OPERATOR, "acme", made.id, hub.hub.now()
+            webhooks.queue_test_event, OPERATOR, "acme", created.id, hub.hub.now()
         )
         await hub.run_until_idle()
         kinds = [message.headers["X-HexHub-Event"] for message in await inbox.until(3)]
@@ -299,13 +299,13 @@ async def test_a_manual_redelivery_bypasses_the_backoff(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     hub.clock.stop()
-    made = await added(hub, inbox)
+    created = await added(hub, inbox)
     inbox.answers = [Response(status=500)]
     async with sending(hub, "127.0.0.1"):
         await publish(mara, "1.0.0")
         await hub.run_until_idle()
         failed = await settled(hub, 1)
-        again = (OPERATOR, "acme", made.id, failed.id, hub.hub.now())
+        again = (OPERATOR, "acme", created.id, failed.id, hub.hub.now())
         await hub.hub.store.transact(webhooks.redeliver, *again)
         await hub.run_until_idle()
         ids = [message.headers["webhook-id"] for message in await inbox.until(2)]

@@ -44,7 +44,7 @@ lines.flush()
 """
 
 
-class Kept:
+class RecordingOutput:
     """An output that remembers each write."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class Kept:
         return len(text)
 
 
-def said(end: str, wait: str = "pass") -> tuple[int, list[dict[str, object]]]:
+def run_and_read_log(end: str, wait: str = "pass") -> tuple[int, list[dict[str, object]]]:
     script = REQUESTS.replace("WAIT", wait).replace("END", end)
     done = subprocess.run([sys.executable, "-c", script], stderr=subprocess.PIPE, check=False)
     return done.returncode, [json.loads(line) for line in done.stderr.splitlines()]
@@ -70,7 +70,7 @@ def said(end: str, wait: str = "pass") -> tuple[int, list[dict[str, object]]]:
     ],
 )
 def test_buffered_lines_are_flushed_on_exit(end: str, status: int, last: str | None) -> None:
-    code, lines = said(end)
+    code, lines = run_and_read_log(end)
     assert code == status
     assert [line["event"] for line in lines] == [
         "request",
@@ -83,13 +83,13 @@ def test_buffered_lines_are_flushed_on_exit(end: str, status: int, last: str | N
 
 
 def test_a_kill_loses_only_the_most_recent_lines() -> None:
-    code, lines = said("import os; os.kill(os.getpid(), 9)", "await asyncio.sleep(0.5)")
+    code, lines = run_and_read_log("import os; os.kill(os.getpid(), 9)", "await asyncio.sleep(0.5)")
     assert code == -9
     assert [line.get("request_id") for line in lines] == ['1"', None, '2"']
 
 
 def test_a_request_log_line_has_the_released_fields() -> None:
-    _, [line, *_] = said("pass")
+    _, [line, *_] = run_and_read_log("pass")
     assert list(line) == [
         *("request_id", "method", "route", "path", "status", "duration_ms", "actor", "ip"),
         *("event", "level", "ts"),
@@ -98,7 +98,7 @@ def test_a_request_log_line_has_the_released_fields() -> None:
 
 
 def test_lines_are_batched_and_a_full_buffer_is_flushed_immediately() -> None:
-    out, waiting = Kept(), []
+    out, waiting = RecordingOutput(), []
     lines = LineBuffer(out, waiting.append)
     for number in range(LINES_MAX + 2):
         lines.add(f"{number}\n")

@@ -26,9 +26,9 @@ def test_a_full_log_is_rotated_and_one_old_file_is_retained(tmp_path: Path) -> N
         file.write(f"line {number:02}\n")
     file.close()
     assert sorted(each.name for each in tmp_path.iterdir()) == ["hexhub.log", "hexhub.log.1"]
-    kept = path.with_name("hexhub.log.1").read_text() + path.read_text()
-    first = int(kept[5:7])
-    assert kept == "".join(f"line {number:02}\n" for number in range(first, 100))
+    stored = path.with_name("hexhub.log.1").read_text() + path.read_text()
+    first = int(stored[5:7])
+    assert stored == "".join(f"line {number:02}\n" for number in range(first, 100))
     assert 12 < 100 - first < 30
 
 

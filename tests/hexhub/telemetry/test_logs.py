@@ -29,7 +29,7 @@ log.info("work of our own")
 """
 
 
-def said(format: str) -> str:
+def log_output(format: str) -> str:
     done = subprocess.run(
         [sys.executable, "-c", SCRIPT.replace("FORMAT", repr(format))],
         capture_output=True,
@@ -40,7 +40,7 @@ def said(format: str) -> str:
 
 
 def test_json_log_lines_include_their_request_id() -> None:
-    failed, library, own = [json.loads(line) for line in said("json").splitlines()]
+    failed, library, own = [json.loads(line) for line in log_output("json").splitlines()]
     assert failed["request_id"] == library["request_id"] == "c0ffee-c0ffee-c0ffee-c0ffee"
     assert failed["exception"][0]["exc_type"] == "ValueError"
     assert (library["event"], library["level"]) == ("a member went away: hub2", "warning")
@@ -50,7 +50,7 @@ def test_json_log_lines_include_their_request_id() -> None:
 
 @pytest.mark.parametrize("format", ["json", "pretty"])
 def test_a_traceback_omits_local_variables(format: str) -> None:
-    text = said(format)
+    text = log_output(format)
     assert "check" in text
     assert "wrong password" in text
     assert "canary" not in text
@@ -67,6 +67,6 @@ def test_a_terminal_request_line_is_short_and_escapes_control_characters() -> No
         "level": "info",
         "ts": "2026-01-02T03:04:05.678Z",
     }
-    said = logs.short_request(None, "info", event)
-    assert said["event"] == r"GET /packages/jason\x1b[2J\n 200 3 ms user:mara"
-    assert said["ts"] == "03:04:05"
+    output = logs.short_request(None, "info", event)
+    assert output["event"] == r"GET /packages/jason\x1b[2J\n 200 3 ms user:mara"
+    assert output["ts"] == "03:04:05"

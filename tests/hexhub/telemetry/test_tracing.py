@@ -19,7 +19,7 @@ from hexhub.telemetry.otel import Spans
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
-from tests.hexhub.storage.several import several
+from tests.hexhub.storage.peer_nodes import storage_nodes
 
 ID = "0123456789abcdef0123456789abcdef"
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
@@ -53,12 +53,12 @@ async def test_a_publish_span_continues_the_callers_trace_and_contains_the_trans
 ) -> None:
     mara = await hub.user("mara")
     exported.clear()
-    answer = await mara.post(
+    response = await mara.post(
         "/api/publish",
         data=package("decimal"),
         headers={"traceparent": f"00-{TRACE}-{PARENT}-01", "x-request-id": ID},
     )
-    assert answer.status == 201
+    assert response.status == 201
     request = named(exported, "POST /api/publish")
     assert f"{request.context.trace_id:032x}" == TRACE
     assert request.parent is not None
@@ -84,8 +84,8 @@ async def test_an_upstream_fetch_propagates_the_trace_and_request_id(
 ) -> None:
     await pair.publish("moss", "1.0.0")
     exported.clear()
-    answer = await pair.get("/packages/moss", X_Request_Id=ID)
-    assert answer.status == 200
+    response = await pair.get("/packages/moss", X_Request_Id=ID)
+    assert response.status == 200
     request = exported.get_finished_spans()[-1]  # the upstream's own came before
     assert request.name == "GET /packages/{name}"
     fetch = named(exported, "upstream repo")
@@ -99,8 +99,8 @@ async def test_an_upstream_fetch_propagates_the_trace_and_request_id(
 async def test_a_free_text_request_id_is_not_sent_upstream(pair: Pair) -> None:
     await pair.publish("fern", "1.0.0")
     words = "build of our secret product"
-    answer = await pair.get("/packages/fern", X_Request_Id=words)
-    assert (answer.status, answer.headers["X-Request-Id"]) == (200, words)
+    response = await pair.get("/packages/fern", X_Request_Id=words)
+    assert (response.status, response.headers["X-Request-Id"]) == (200, words)
     assert pair.between.total
     assert all("x-request-id" not in map(str.lower, sent) for sent in pair.between.headers)
 
@@ -151,7 +151,7 @@ def lines(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]:
 async def test_peer_requests_propagate_the_request_id_and_trace(
     tmp_path: Path, lines: list[dict[str, Any]], exported: InMemorySpanExporter
 ) -> None:
-    async with several(tmp_path, 2) as (one, two):
+    async with storage_nodes(tmp_path, 2) as (one, two):
         spooled = one.spooled(b"content")
         with tracing.request(ID, {}):
             await one.storage.put(spooled)
@@ -160,8 +160,11 @@ async def test_peer_requests_propagate_the_request_id_and_trace(
             assert await two.read(spooled.checksum) == b"content"
         two.path(spooled.checksum).unlink()
         await two.storage.fetch(spooled.checksum)  # of its own accord
-    told = [(line["event"], line["peer"], line.get("request_id")) for line in lines]
-    assert told == [("peer offered object", "n1", ID), ("peer requested object", "n2", "f" * 32)]
+    reported = [(line["event"], line["peer"], line.get("request_id")) for line in lines]
+    assert reported == [
+        ("peer offered object", "n1", ID),
+        ("peer requested object", "n2", "f" * 32),
+    ]
     spans = exported.get_finished_spans()
     at_peer = [span for span in spans if span.name == "object for a peer"]
     requests = {span.context.span_id for span in spans if span.name == "request"}

@@ -25,9 +25,9 @@ from hexhub.schema import (
 )
 from hexhub.tasks import pending_revocations
 from tests.hexhub import hubs
-from tests.hexhub.backup.test_backup import backup, bring_back
+from tests.hexhub.backup.test_backup import backup, restore_backup
 from tests.hexhub.busy_accounts import record_sizes, store_copies, stored_key, stored_rows
-from tests.hexhub.grants import MIX, bearer, exchange, let_in, refresh
+from tests.hexhub.grants import MIX, authorize_device, bearer, exchange, refresh
 from tests.hexhub.hubs import Person
 from tests.hexhub.orphans import orphans
 
@@ -58,7 +58,7 @@ async def bot(hub, mara):
     token = bearer(hub, "bot", await exchange(hub, key, "repository:acme"))
     await store_copies(hub.hub.store, stored_key(hub, key), COPIES)
     await store_copies(hub.hub.store, stored_rows(hub, Token, OWNER)[0], COPIES)
-    issued = await let_in(hub, "bot", "api:read repository:acme")
+    issued = await authorize_device(hub, "bot", "api:read repository:acme")
     found = Bot(key, token, bearer(hub, "bot", issued), issued["refresh_token"])
     for _ in range(2):  # the second round is served from the response cache
         assert await found.fetches() == {"key", "token", "client"}
@@ -122,7 +122,7 @@ async def test_credentials_issued_during_the_rewrite_are_unaffected(hub, bot, na
     await operate(hub, *reversal)
     key = await hub.key("bot", "repository:acme")
     token = bearer(hub, "bot", await exchange(hub, key, "repository:acme"))
-    client = bearer(hub, "bot", await let_in(hub, "bot"))
+    client = bearer(hub, "bot", await authorize_device(hub, "bot"))
     later = Bot(key, token, client, "")
     assert len(await later.fetches()) == 3
     await rewrite(hub)
@@ -161,16 +161,16 @@ async def test_permission_granted_after_rejoining_is_retained(hub, bot):
 
 async def test_each_revoked_key_is_audited_once_with_its_author(hub, bot):
     asking = await hub.key("bot", "api")
-    answer = await asking.delete("/api/keys")
-    assert answer.status == 200
-    assert answer.value["revoke_at"] is not None
+    response = await asking.delete("/api/keys")
+    assert response.status == 200
+    assert response.value["revoke_at"] is not None
     await rewrite(hub)
     await rewrite(hub)
     with hub.hub.store.view() as view:
         records = [row for row in view.scan(AuditRecord) if row.action == "key.remove"]
     assert len(records) == len({row.params["name"] for row in records}) == COPIES + 3
     assert {(row.by, row.key, row.ip) for row in records} == {
-        (OWNER, answer.value["name"], "127.0.0.1")
+        (OWNER, response.value["name"], "127.0.0.1")
     }
 
 
@@ -200,7 +200,9 @@ async def test_pending_revocation_survives_a_restore(hub, bot, tmp_path):
     await operate(hub, users.disable, "bot")
     await operate(hub, users.enable, "bot")
     valid = await hub.key("bot", "repository:acme")
-    root = await bring_back(await backup(hub, tmp_path / "backup.tar.gz"), tmp_path / "restored")
+    root = await restore_backup(
+        await backup(hub, tmp_path / "backup.tar.gz"), tmp_path / "restored"
+    )
     async with hubs.running(tmp_path / "restored", secret_key_base=root.decode()) as restored:
 
         async def statuses():

@@ -22,7 +22,7 @@ from hexhub.schema import (
     Token,
 )
 from hexhub.tasks import expired_rows
-from tests.hexhub.grants import approve, bearer, device, let_in, poll, refresh
+from tests.hexhub.grants import approve, authorize_device, bearer, device, poll, refresh
 from tests.hexhub.hubs import Person, TestHub
 
 
@@ -45,7 +45,7 @@ async def test_rejoining_an_organization_does_not_restore_old_keys(
     await hub.organization("forest", mara, nils="read")
     only = await hub.key("nils", "repository:forest")
     both = await hub.key("nils", "repository:forest", "api:read")
-    client = bearer(hub, "nils", await let_in(hub, "nils"))
+    client = bearer(hub, "nils", await authorize_device(hub, "nils"))
     for person in (only, both, client):
         assert (await person.get("/repos/forest/names")).status == 200
     await _leave(hub, "nils", "forest")
@@ -62,7 +62,7 @@ async def test_rejoining_an_organization_does_not_restore_old_keys(
 async def test_a_token_refresh_applies_a_restored_membership(hub: TestHub, mara: Person) -> None:
     await hub.user("nils")
     await hub.organization("forest", mara, nils="read")
-    first = await let_in(hub, "nils")
+    first = await authorize_device(hub, "nils")
     await _leave(hub, "nils", "forest")
     await _join(hub, "nils", "forest")
     fresh = (await refresh(hub, first["refresh_token"])).value
@@ -95,8 +95,8 @@ async def test_a_key_revocation_caused_by_leaving_is_audited(hub: TestHub, mara:
 async def test_disabling_a_user_invalidates_an_approved_device_code(
     hub: TestHub, mara: Person
 ) -> None:
-    asked = await device(hub)
-    await approve(hub, "mara", asked["user_code"])
+    authorization = await device(hub)
+    await approve(hub, "mara", authorization["user_code"])
     await hub.hub.store.transact(users.disable, OPERATOR, "mara", hub.hub.now())
     with hub.hub.store.view() as view:
         assert not list(view.find(DeviceCode, "owner", "user:mara"))
@@ -104,7 +104,7 @@ async def test_disabling_a_user_invalidates_an_approved_device_code(
         assert not list(view.find(AuthorizationCode, "owner", "user:mara"))
         assert not list(view.find(Link, "user", "mara"))
         assert all(key.revoked(hub.hub.now()) for key in view.find(Key, "owner", "user:mara"))
-    assert (await poll(hub, asked["device_code"])).value["error"] == "invalid_grant"
+    assert (await poll(hub, authorization["device_code"])).value["error"] == "invalid_grant"
 
 
 async def test_an_organization_cannot_take_the_name_of_a_former_user(hub: TestHub) -> None:
@@ -117,10 +117,10 @@ async def test_an_organization_cannot_take_the_name_of_a_former_user(hub: TestHu
 
 
 async def test_cleanup_deletes_only_expired_credentials(hub: TestHub, mara: Person) -> None:
-    old = await let_in(hub, "mara")
+    old = await authorize_device(hub, "mara")
     await device(hub)
     hub.clock.ahead = timedelta(days=15)
-    young = await let_in(hub, "mara")
+    young = await authorize_device(hub, "mara")
     assert await expired_rows.delete_expired(hub.hub.store, hub.hub.now()) == 2, "the two codes"
     assert (await refresh(hub, old["refresh_token"])).status == 200
     hub.clock.ahead = timedelta(days=30, hours=2)
@@ -162,7 +162,7 @@ def test_an_access_token_lives_long_enough_for_clients() -> None:
 
 
 async def test_an_operator_password_reset_revokes_every_session(hub: TestHub, mara: Person) -> None:
-    client = bearer(hub, "mara", await let_in(hub, "mara"))
+    client = bearer(hub, "mara", await authorize_device(hub, "mara"))
     hashed = await hub.hub.auth.passwords.hash("another password")
     await hub.hub.store.transact(users.set_password, OPERATOR, "mara", hashed, hub.hub.now())
     assert (await client.get("/api/users/me")).status == 401

@@ -13,7 +13,7 @@ from hexhub.domain.lifecycle import access_review
 from hexhub.mail.text import render_email
 from hexhub.schema import AuditRecord, Key, Link, Mail, Provenance, Setting, User, schema
 from tests.hexhub.packages import package
-from tests.hexhub.sites.scim.directory import directing
+from tests.hexhub.sites.scim.directory import running_directory
 
 SECRET_NAME = re.compile(r"(^|_)(secrets?|token|password|verifier|nonce|hash(es)?)$|_key$")
 NOT_CREDENTIALS = {
@@ -47,7 +47,7 @@ def test_every_stored_secret_is_declared():
 
 @pytest.fixture
 async def scim(tmp_path):
-    async with directing(tmp_path) as directory:
+    async with running_directory(tmp_path) as directory:
         yield directory
 
 
@@ -68,9 +68,9 @@ def concerns(hub):
 
 
 async def administer(admin, path, **body):
-    answer = await admin.post(f"/api/admin{path}", body)
-    assert answer.status < 300, answer.body
-    return answer.value
+    response = await admin.post(f"/api/admin{path}", body)
+    assert response.status < 300, response.body
+    return response.value
 
 
 async def test_all_reports_list_the_same_grants(scim):

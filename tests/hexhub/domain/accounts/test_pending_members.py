@@ -31,7 +31,7 @@ def members(hub: TestHub) -> dict[str, str]:
         return organizations.members(view, "acme")
 
 
-async def make(hub: TestHub, name: str, address: str, **more: Any) -> None:
+async def create_user(hub: TestHub, name: str, address: str, **more: Any) -> None:
     given = {"origin": SOMEBODY, "verified": True} | more
     origin = given.pop("origin")
     await hub.hub.store.transact(users.create, origin, name, address, None, hub.hub.now(), **given)
@@ -55,7 +55,7 @@ async def test_a_verified_sso_account_receives_its_pending_membership(expecting:
 async def test_an_operator_created_account_receives_its_pending_membership(
     expecting: TestHub,
 ) -> None:
-    await make(expecting, "samuel", "sam@example.org", origin=OPERATOR)
+    await create_user(expecting, "samuel", "sam@example.org", origin=OPERATOR)
     assert members(expecting) == {"samuel": "write"}
     assert await plan(expecting, FILE) == []
 
@@ -69,10 +69,10 @@ async def plan(hub: TestHub, text: str) -> list[str]:
 
 async def test_the_username_and_email_of_a_pending_member_are_reserved(expecting: TestHub) -> None:
     with pytest.raises(Invalid, match="is reserved for a pending member"):
-        await make(expecting, "joan", "me@example.org")
+        await create_user(expecting, "joan", "me@example.org")
     with pytest.raises(Invalid, match="is reserved for a pending member"):
-        await make(expecting, "myself", "sam@example.org")
-    await make(expecting, "myself", "me@example.org")
+        await create_user(expecting, "myself", "sam@example.org")
+    await create_user(expecting, "myself", "me@example.org")
     store, now = expecting.hub.store, expecting.hub.now()
     with pytest.raises(Invalid, match="is reserved for a pending member"):
         await store.transact(emails.add, SOMEBODY, "myself", "sam@example.org", now, verified=True)
@@ -81,7 +81,7 @@ async def test_the_username_and_email_of_a_pending_member_are_reserved(expecting
 
 async def test_email_verification_grants_a_pending_membership(expecting: TestHub) -> None:
     store, now = expecting.hub.store, expecting.hub.now()
-    await make(expecting, "samuel", "sam@example.org", verified=False)
+    await create_user(expecting, "samuel", "sam@example.org", verified=False)
     assert members(expecting) == {}
     await store.transact(
         emails.send_verification, SOMEBODY, "samuel", "sam@example.org", "a hash", "a link", now
@@ -108,11 +108,11 @@ async def test_an_invitation_cannot_claim_a_higher_pending_role(
 
 async def test_a_member_stays_pending_until_a_seat_is_free(expecting: TestHub) -> None:
     for name in ("ann", "bob", "cat"):
-        await make(expecting, name, f"{name}@example.org")
+        await create_user(expecting, name, f"{name}@example.org")
         await expecting.hub.store.transact(
             organizations.add_member, OPERATOR, "acme", name, "read", expecting.hub.now()
         )
-    await make(expecting, "joan", "joan@example.org", origin=OPERATOR)
+    await create_user(expecting, "joan", "joan@example.org", origin=OPERATOR)
     assert "joan" not in members(expecting)
     with expecting.hub.store.view() as view:
         assert [row.who for row in pending_members.all_of(view, "acme")] == [

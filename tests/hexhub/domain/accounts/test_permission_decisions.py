@@ -146,8 +146,8 @@ async def test_the_permissions_of_each_credential():
         (job("acme", "core", "admin"), ""),
         (replace(CORE_JOB, token=token("repository:acme", "api")), "repository:acme"),
     ):
-        asked = {text: scopes.permission(text) for text in ASKED}
-        found = [t for t, p in asked.items() if permissions.allows(actor, p.domain, p.resource)]
+        requested = {text: scopes.permission(text) for text in ASKED}
+        found = [t for t, p in requested.items() if permissions.allows(actor, p.domain, p.resource)]
         assert found == expected.split(), actor
 
 

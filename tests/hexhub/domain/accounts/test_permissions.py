@@ -41,7 +41,7 @@ ELSEWHERE = {
 """Files that look at them for another reason than to decide what may be done."""
 
 
-def _looks(path: Path) -> bool:
+def _reads_permissions(path: Path) -> bool:
     text = path.read_text()
     if not any(f".{field}" in text for field in CARRIED):
         return False
@@ -55,7 +55,9 @@ def _looks(path: Path) -> bool:
 
 
 def test_only_the_permissions_module_inspects_credential_permissions() -> None:
-    found = {str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*.py") if _looks(path)}
+    found = {
+        str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*.py") if _reads_permissions(path)
+    }
     assert "domain/accounts/permissions.py" in found
     assert found - {"domain/accounts/permissions.py"} - set(ELSEWHERE) == set(), (
         "ask permissions.allows"

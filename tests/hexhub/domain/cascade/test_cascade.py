@@ -152,8 +152,8 @@ async def test_removed_version_stays_reserved_after_a_move(hub, mara):
     await operate(hub, removals.remove_release, "acme", "core", "1.0.1", "leaked")
     await operate(hub, package_moves.move, "acme", "core", "hexpm")
     for repository in ("acme", "hexpm"):
-        answer = await mara.publish(package("core", "1.0.1"), repository=repository)
-        assert answer.errors == {"version": "is reserved"}
+        response = await mara.publish(package("core", "1.0.1"), repository=repository)
+        assert response.errors == {"version": "is reserved"}
 
 
 async def test_move_respects_the_targets_reservations_and_protections(hub, mara):

@@ -63,5 +63,5 @@ async def test_an_invalid_or_unattainable_approval_count_is_rejected(hub: TestHu
 async def test_an_organization_key_cannot_lower_required_approvals(acme: TestHub) -> None:
     await change(acme, "mara", 1)
     key = await acme.key("acme", "api", "organization", organization=True)
-    answer = await key.request("PATCH", "/api/orgs/acme/publishing", json={"approvals": 0})
-    assert answer.status == 403
+    response = await key.request("PATCH", "/api/orgs/acme/publishing", json={"approvals": 0})
+    assert response.status == 403

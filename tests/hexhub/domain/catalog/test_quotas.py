@@ -11,7 +11,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import AuditRecord, Quota
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import package
 
 
@@ -30,9 +30,9 @@ def held(hub: TestHub, repository: str) -> tuple[int, int]:
         return quota.used_bytes, quota.used_packages
 
 
-def refused(answer: Answer) -> str:
-    assert answer.status == 422, answer.body
-    return str(answer.errors["quota"])
+def refused(response: Response) -> str:
+    assert response.status == 422, response.body
+    return str(response.errors["quota"])
 
 
 async def test_a_publish_above_the_quota_is_rejected_and_stores_nothing(
@@ -43,9 +43,9 @@ async def test_a_publish_above_the_quota_is_rejected_and_stores_nothing(
     await bounded(hub, "acme", len(body) + 10)
     assert (await mara.publish(body, repository="acme")).status == 201
     before = hub.traces()
-    said = refused(await mara.publish(package("ecto"), repository="acme"))
-    assert said.startswith(f"acme uses {len(body)} of {len(body) + 10} bytes: ")
-    assert "ask an administrator" in said
+    message = refused(await mara.publish(package("ecto"), repository="acme"))
+    assert message.startswith(f"acme uses {len(body)} of {len(body) + 10} bytes: ")
+    assert "ask an administrator" in message
     assert hub.traces() == before
     assert held(hub, "acme") == (len(body), 1)
     assert (await mara.publish(package("ecto"))).status == 201  # hexpm has no quota
@@ -97,7 +97,7 @@ async def test_moves_and_removals_update_the_usage_of_each_repository(
 async def test_concurrent_publishes_cannot_exceed_the_quota(hub: TestHub, mara: Person) -> None:
     await bounded(hub, "hexpm", None, 3)
     answers = await asyncio.gather(*(mara.publish(package(f"p{n}_x")) for n in range(8)))
-    assert sorted(answer.status for answer in answers) == [201] * 3 + [422] * 5
+    assert sorted(response.status for response in answers) == [201] * 3 + [422] * 5
     assert held(hub, "hexpm")[1] == 3
 
 
@@ -112,9 +112,9 @@ async def test_a_quota_counts_existing_releases_and_its_changes_are_audited(
     await hub.hub.store.transact(quotas.remove, OPERATOR, "hexpm", hub.hub.now())
     assert (await mara.publish(package("decimal", "1.1.0"))).status == 201
     with hub.hub.store.view() as view:
-        told = [row for row in view.scan(AuditRecord) if row.action.startswith("quota.")]
-    assert [row.action for row in told] == ["quota.set", "quota.remove"]
-    assert told[0].params == {"repository": "hexpm", "bytes": 1, "packages": None}
+        records = [row for row in view.scan(AuditRecord) if row.action.startswith("quota.")]
+    assert [row.action for row in records] == ["quota.set", "quota.remove"]
+    assert records[0].params == {"repository": "hexpm", "bytes": 1, "packages": None}
     with pytest.raises(NotFound):
         await hub.hub.store.transact(quotas.remove, OPERATOR, "hexpm", hub.hub.now())
 

@@ -93,8 +93,8 @@ def test_chat_payloads_escape_markup_in_names() -> None:
 
 def test_format_placeholders_in_a_name_are_not_expanded() -> None:
     params = {"name": "{package.__class__}\nsecond line"}
-    said = events.summarize("mara", "key.remove", params)
-    assert said == "mara revoked the key {package.__class__} second line"
+    message = events.summarize("mara", "key.remove", params)
+    assert message == "mara revoked the key {package.__class__} second line"
 
 
 NOT_CHANGES = {

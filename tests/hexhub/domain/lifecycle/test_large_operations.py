@@ -25,7 +25,7 @@ from hexhub.tasks import operations
 from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub import hubs
-from tests.hexhub.backup.test_backup import backup, bring_back
+from tests.hexhub.backup.test_backup import backup, restore_backup
 from tests.hexhub.browser import Browser
 from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import docs, package
@@ -425,7 +425,7 @@ async def test_members_of_a_half_deleted_organization_can_sign_in_and_be_offboar
 
 async def test_move_resumes_after_a_restore(scene, tmp_path):
     job = await scene.start_move()
-    root = await bring_back(await backup(scene.hub, tmp_path / "b.tar.gz"), tmp_path / "new")
+    root = await restore_backup(await backup(scene.hub, tmp_path / "b.tar.gz"), tmp_path / "new")
     await scene.finish(job)
     async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
         restored = Scene(hub, hubs.Person(hub, "mara", scene.mara.authorization))

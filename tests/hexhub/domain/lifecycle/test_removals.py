@@ -22,11 +22,11 @@ from hexhub.schema import (
     Release,
     Removed,
 )
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import tarball
 
 
-async def publish(who: Person, version: str, repository: str | None = None) -> Answer:
+async def publish(who: Person, version: str, repository: str | None = None) -> Response:
     tar = tarball("acorn", version, {"src/a.erl": b"-module(a).\n"})
     return await who.publish(tar, repository=repository)
 

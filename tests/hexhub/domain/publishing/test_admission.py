@@ -24,7 +24,7 @@ from hexhub.formats.packages import tarball
 from tests.hexhub.browser import Browser
 from tests.hexhub.domain.cascade.test_cascade import expire, operate, put, rows
 from tests.hexhub.packages import Requirement, docs, package
-from tests.hexhub.sites.api.test_approvals import PASSWORD, admin, approver, ask
+from tests.hexhub.sites.api.test_approvals import PASSWORD, admin, approver, require_approvals
 
 PUBLISHED = "/api/repos/acme/packages/core/releases/1.0.0"
 STAGED = "/api/repos/acme/packages/core/releases/1.1.0"
@@ -42,7 +42,7 @@ async def mara(hub, olaf):
     mara = await hub.user("mara")
     await hub.organization("acme", mara, olaf="admin")
     await mara.publish(package("core"), repository="acme")
-    await ask(hub, 1)
+    await require_approvals(hub, 1)
     assert (await mara.publish(package("core", "1.1.0"), repository="acme")).status == 201
     return mara
 
@@ -52,7 +52,7 @@ async def tomas(hub, mara):
     """A second approver, whose approval is required too."""
     tomas = await approver(hub, "tomas")
     await admin(hub, "tomas")
-    await ask(hub, 2)
+    await require_approvals(hub, 2)
     return tomas
 
 
@@ -115,9 +115,9 @@ def actions(hub):
 )
 async def test_approval_applies_the_current_rules(hub, mara, olaf, change, status, message):
     await change(hub)
-    answer = await olaf(STAGED)
-    assert answer.status == status
-    assert message in answer.body.decode()
+    response = await olaf(STAGED)
+    assert response.status == status
+    assert message in response.body.decode()
     assert (await mara.get(STAGED)).status == 404
 
 
@@ -136,7 +136,7 @@ async def test_staged_secrets_are_reported_and_blocked(hub, mara, olaf):
 async def test_approval_cannot_replace_a_public_release_after_its_window(hub, mara, olaf):
     await mara.publish(package("pine"))
     await mara.put("/api/packages/pine/owners/olaf", {"level": "full"})
-    await ask(hub, 1, "hexpm", "pine")
+    await require_approvals(hub, 1, "hexpm", "pine")
     assert (await mara.publish(package("pine", text="other"), replace=True)).status == 201
     hub.clock.ahead = timedelta(days=2)
     assert "one hour" in (await olaf("/api/packages/pine/releases/1.0.0")).errors["inserted_at"]
@@ -186,8 +186,11 @@ async def test_demoted_administrators_approval_and_vote_do_not_count(hub, mara, 
 async def test_docs_of_a_published_release_need_approval(hub, mara, olaf, reviewer):
     (before,) = rows(hub, s.Release)
     archive, url = docs("replacement"), "/repos/acme/docs/core-1.0.0.tar.gz"
-    answer = await mara.post(f"{PUBLISHED}/docs", data=archive)
-    assert (answer.status, "is awaiting approval" in answer.headers["X-Hex-Message"]) == (201, True)
+    response = await mara.post(f"{PUBLISHED}/docs", data=archive)
+    assert (response.status, "is awaiting approval" in response.headers["X-Hex-Message"]) == (
+        201,
+        True,
+    )
     assert (await mara.get(url)).status == 404
     assert "replacement" in (await reviewer.get("/staged/acme/core/1.0.0")).text
     assert (await olaf(PUBLISHED)).status == 200
@@ -214,9 +217,9 @@ async def test_an_approved_replacement_keeps_the_published_docs(mara, olaf, revi
 
 async def test_hex_receives_the_reason_for_a_forbidden_publish(hub, mara):
     await restrict(hub)
-    answer = await mara.publish(package("core", "1.2.0"), repository="acme")
-    assert answer.status == 403
-    assert "trusted publishers only" in answer.headers["X-Hex-Message"]
+    response = await mara.publish(package("core", "1.2.0"), repository="acme")
+    assert response.status == 403
+    assert "trusted publishers only" in response.headers["X-Hex-Message"]
 
 
 async def test_staged_docs_cannot_resurrect_a_reverted_release(mara, olaf):
@@ -242,13 +245,13 @@ async def test_review_form_is_bound_to_the_docs(mara, reviewer):
 
 
 async def test_review_page_shows_a_dependencys_repository(hub, mara, reviewer):
-    await ask(hub, 0)
+    await require_approvals(hub, 0)
     for repository in ("hexpm", "acme"):
         await mara.publish(package("util"), repository=repository)
     for repository, version in (("acme", "1.0.1"), ("hexpm", "1.1.0")):
         needs = {"util": Requirement("~> 1.0", repository=repository)}
         await mara.publish(package("core", version, requirements=needs), repository="acme")
-        await ask(hub, 1)
+        await require_approvals(hub, 1)
     page = (await reviewer.get(REVIEW)).text
     assert "acme/util" in page
     assert "hexpm/util" in page

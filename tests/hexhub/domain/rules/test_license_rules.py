@@ -112,7 +112,7 @@ def test_an_allow_rule_overrides_a_license_rule() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "kept"),
+    ("given", "stored"),
     [
         ("deny Apache 2", "deny Apache-2.0"),
         ("allow mit", "allow MIT"),
@@ -121,8 +121,8 @@ def test_an_allow_rule_overrides_a_license_rule() -> None:
         ("deny LicenseRef-*", "deny LicenseRef-*"),
     ],
 )
-def test_a_license_rule_is_normalized_to_spdx(given: str, kept: str) -> None:
-    assert rule(given).value == kept
+def test_a_license_rule_is_normalized_to_spdx(given: str, stored: str) -> None:
+    assert rule(given).value == stored
 
 
 @pytest.mark.parametrize("given", ["", "deny", "forbid MIT", "deny APGL-*", "deny MIT OR ISC"])

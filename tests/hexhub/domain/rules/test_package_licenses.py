@@ -27,8 +27,8 @@ async def mara(hub):
 async def test_backport_under_a_denied_license_is_blocked_alone(hub, mara):
     async def publish(version, name):
         body = package("core", version, licenses=[name])
-        answer = await mara.post("/api/repos/acme/publish?replace=true", data=body)
-        assert answer.status in (200, 201)
+        response = await mara.post("/api/repos/acme/publish?replace=true", data=body)
+        assert response.status in (200, 201)
 
     async def status(version):
         return (await mara.get(f"/repos/acme/tarballs/core-{version}.tar")).status

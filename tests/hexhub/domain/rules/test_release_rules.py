@@ -77,9 +77,9 @@ def test_an_empty_rule_set_blocks_nothing() -> None:
     ],
 )
 def test_the_most_specific_allow_or_deny_rule_wins(rules: list[str], is_refused: bool) -> None:
-    made = [rule(text) for text in rules]
-    assert refused(*made) is is_refused
-    assert refused(*reversed(made)) is is_refused
+    created = [rule(text) for text in rules]
+    assert refused(*created) is is_refused
+    assert refused(*reversed(created)) is is_refused
 
 
 @pytest.mark.parametrize(

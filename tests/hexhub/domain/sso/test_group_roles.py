@@ -30,12 +30,12 @@ async def acme(hub, mara):
     """Mara's organization, and Nils, who is in no group yet."""
     await hub.user("nils")
     await hub.organization("acme", mara)
-    await given(hub, "developers", "acme", "write")
-    await given(hub, "leads", "acme", "admin")
+    await map_group(hub, "developers", "acme", "write")
+    await map_group(hub, "leads", "acme", "admin")
     return hub
 
 
-async def given(hub, group, organization, role):
+async def map_group(hub, group, organization, role):
     await hub.hub.store.transact(
         group_roles.put, OPERATOR, group, organization, role, hub.hub.now()
     )
@@ -66,12 +66,12 @@ async def test_a_mapped_group_grants_and_revokes_membership(acme):
     assert role(acme) == "admin"
     await apply(acme, "others")
     assert role(acme) is None
-    said = [
+    records = [
         (row.action, row.params.get("role"), row.params.get("groups"))
         for row in rows(acme, AuditRecord)
         if row.action.startswith("organization.member.")
     ]
-    assert said == [
+    assert records == [
         ("organization.member.add", "write", ["developers"]),
         ("organization.member.role", "admin", ["developers", "leads"]),
         ("organization.member.remove", None, []),
@@ -150,7 +150,7 @@ async def test_a_mapped_group_grants_the_hub_administrator_role(acme):
         with acme.hub.store.view() as view:
             return users.find(view, name).admin
 
-    await given(acme, "operators", HUB, "admin")
+    await map_group(acme, "operators", HUB, "admin")
     await apply(acme, "operators")
     assert admin()
     with pytest.raises(Invalid, match="comes from a group"):
@@ -224,7 +224,7 @@ async def test_a_role_written_by_an_older_node_counts_as_manual(acme):
 )
 async def test_an_invalid_mapping_names_the_invalid_field(acme, group, organization, role, field):
     with pytest.raises(Invalid) as refused:
-        await given(acme, group, organization, role)
+        await map_group(acme, group, organization, role)
     assert list(refused.value.errors) == [field]
 
 

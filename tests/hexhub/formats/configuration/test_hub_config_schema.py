@@ -25,7 +25,7 @@ ROOT = Path(__file__).resolve().parents[4]
 FILE = ROOT / "docs/hub.schema.json"
 
 
-def fits(text: str) -> bool:
+def matches_schema(text: str) -> bool:
     """Whether an editor finds nothing wrong; YAML 1.2, which they speak, knows `yes` as a text."""
     value = yaml.load(text, Loader=yaml.BaseLoader) if "yes" in text else yaml.safe_load(text)
     return bool(
@@ -35,8 +35,10 @@ def fits(text: str) -> bool:
 
 async def test_the_served_schema_equals_the_committed_file(hub: TestHub) -> None:
     served = await hub.nobody.get("/api/schema/hub.json")
-    made = ".venv/bin/python -c \"from hexhub.formats.configuration import hub_config_schema; print(hub_config_schema.text(), end='')\""
-    assert served.body.decode() == FILE.read_text("utf-8"), f"run {made} > {FILE.relative_to(ROOT)}"
+    command = ".venv/bin/python -c \"from hexhub.formats.configuration import hub_config_schema; print(hub_config_schema.text(), end='')\""
+    assert served.body.decode() == FILE.read_text("utf-8"), (
+        f"run {command} > {FILE.relative_to(ROOT)}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -51,7 +53,7 @@ async def test_the_served_schema_equals_the_committed_file(hub: TestHub) -> None
 )
 def test_the_schema_accepts_files_that_the_parser_accepts(text: str) -> None:
     hub_config_file.read(text)
-    assert fits(text)
+    assert matches_schema(text)
 
 
 @pytest.mark.parametrize(
@@ -66,7 +68,7 @@ def test_the_schema_accepts_files_that_the_parser_accepts(text: str) -> None:
 def test_the_schema_rejects_files_that_the_parser_rejects(text: str) -> None:
     with pytest.raises(Malformed):
         hub_config_file.read(text)
-    assert not fits(text)
+    assert not matches_schema(text)
 
 
 def test_schema_enums_match_the_domain_values() -> None:

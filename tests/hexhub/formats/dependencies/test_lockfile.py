@@ -115,7 +115,7 @@ def test_lock_files_parse_alike_in_every_encoding_and_line_ending(
 
 
 @pytest.mark.parametrize(
-    ("name", "data", "said"),
+    ("name", "data", "message"),
     [
         ("mix.lock", MIX.replace("patched", "gepäck").encode("latin-1"), "line 6 is not UTF-8"),
         (
@@ -134,8 +134,8 @@ def test_lock_files_parse_alike_in_every_encoding_and_line_ending(
         ("mix.lock", b"%{} => 1", "not a map"),
     ],
 )
-def test_an_invalid_lock_file_error_states_the_cause(name: str, data: bytes, said: str) -> None:
-    with pytest.raises(Malformed, match=re.escape(said)):
+def test_an_invalid_lock_file_error_states_the_cause(name: str, data: bytes, message: str) -> None:
+    with pytest.raises(Malformed, match=re.escape(message)):
         lockfile.read(name, data)
 
 

@@ -267,7 +267,7 @@ def test_contents_are_never_whole_in_memory(size: int) -> None:
     assert peak < 2**20
 
 
-def said(reading: Callable[[bytes], Tarball], data: bytes) -> Tarball | str:
+def result_or_error(reading: Callable[[bytes], Tarball], data: bytes) -> Tarball | str:
     try:
         return reading(data)
     except Malformed as error:
@@ -279,7 +279,7 @@ def test_the_small_tarball_reader_agrees_with_the_full_reader(case: dict[str, An
     (path,) = GOLDEN.glob(f"*/{case['file']}")
     data = path.read_bytes()
     with contextlib.suppress(NotSmall):
-        assert said(read_small, data) == said(read, data)
+        assert result_or_error(read_small, data) == result_or_error(read, data)
 
 
 @pytest.mark.parametrize(
@@ -299,7 +299,7 @@ def test_the_small_tarball_reader_declines_expensive_input(data: bytes, long: bo
         with pytest.raises(NotSmall):
             read_small(data)
     else:
-        assert said(read_small, data) == said(read, data)
+        assert result_or_error(read_small, data) == result_or_error(read, data)
 
 
 @given(st.binary(max_size=700))

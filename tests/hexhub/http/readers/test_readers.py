@@ -55,7 +55,7 @@ def readers(hub: TestHub) -> Readers:
     return hub.readers
 
 
-async def answered(hub: TestHub) -> int:
+async def reader_hits(hub: TestHub) -> int:
     """How many requests readers have answered by themselves."""
     await hub.counted()
     return readers(hub).answered
@@ -63,7 +63,7 @@ async def answered(hub: TestHub) -> int:
 
 async def status(connection: Wire, path: str, **headers: str) -> int:
     connection.head("GET", path, **headers)
-    return (await connection.answer()).status
+    return (await connection.read_response()).status
 
 
 async def warm(connection: Wire, path: str, **headers: str) -> None:
@@ -77,14 +77,14 @@ async def test_a_connection_returns_to_its_reader_after_a_cache_miss(
 ) -> None:
     async with wire(hub.url) as connection:
         await warm(connection, "/packages/acorn")
-        before = await answered(hub)
+        before = await reader_hits(hub)
         for _ in range(5):
             assert await status(connection, "/packages/acorn") == 200
-        assert await answered(hub) == before + 5
+        assert await reader_hits(hub) == before + 5
         assert await status(connection, "/api/nothing") == 404
         for _ in range(5):
             assert await status(connection, "/packages/acorn") == 200
-        assert await answered(hub) == before + 9
+        assert await reader_hits(hub) == before + 9
 
 
 async def test_readers_serve_a_release_as_soon_as_it_is_acknowledged(
@@ -98,11 +98,11 @@ async def test_readers_serve_a_release_as_soon_as_it_is_acknowledged(
                 assert (await mara.publish(data, repository=repository)).status == 201
                 prefix = f"/repos/{repository}" if repository else ""
                 connection.head("GET", f"{prefix}/packages/birch", authorization=key)
-                first = (await connection.answer()).body
+                first = (await connection.read_response()).body
                 own = await hub.hub.registry.hosted.get(repository or "hexpm", "packages/birch")
                 assert first == own.body
                 connection.head("GET", f"{prefix}/packages/birch", authorization=key)
-                assert (await connection.answer()).body == first
+                assert (await connection.read_response()).body == first
 
 
 @pytest.mark.parametrize("immediate_rows", [50, 0], ids=["rewritten", "pending"])
@@ -120,9 +120,9 @@ async def test_readers_reject_a_revoked_key(
     async with wire(hub.url) as connection:
         for person in (olga, nils):
             await warm(connection, path, authorization=person.authorization or "")
-        before = await answered(hub)
+        before = await reader_hits(hub)
         assert await status(connection, path, authorization=nils.authorization or "") == 200
-        assert await answered(hub) == before + 1
+        assert await reader_hits(hub) == before + 1
         assert await status(connection, path) == 404
         await hub.hub.store.revoke(
             organizations.remove_member, OPERATOR, "acme", nils.name, hub.hub.now()
@@ -151,9 +151,9 @@ async def test_a_reader_that_dies_is_replaced(hub: TestHub, mara: Person) -> Non
     assert readers(hub).restarts == before + 1
     async with wire(hub.url) as connection:
         await warm(connection, "/packages/acorn")
-        before = await answered(hub)
+        before = await reader_hits(hub)
         assert await status(connection, "/packages/acorn") == 200
-        assert await answered(hub) == before + 1
+        assert await reader_hits(hub) == before + 1
 
 
 async def test_new_readers_take_over_without_a_lost_connection(hub: TestHub, mara: Person) -> None:
@@ -178,7 +178,7 @@ async def test_a_slow_client_gets_every_byte_while_readers_end(
     path = f"/tarballs/{name}-1.0.0.tar"
     async with wire(hub.url) as connection:
         await warm(connection, path)
-    before = await answered(hub)
+    before = await reader_hits(hub)
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     sock.setblocking(False)
@@ -209,10 +209,10 @@ async def test_a_large_response_is_shared_without_memfd(hub, mara, monkeypatch):
     assert (await mara.publish(data)).status == 201
     async with wire(hub.url) as connection:
         await warm(connection, "/tarballs/wide-1.0.0.tar")
-        before = await answered(hub)
+        before = await reader_hits(hub)
         connection.head("GET", "/tarballs/wide-1.0.0.tar")
-        assert (await connection.answer()).body == data
-    assert await answered(hub) == before + 1
+        assert (await connection.read_response()).body == data
+    assert await reader_hits(hub) == before + 1
 
 
 async def test_a_client_disconnect_does_not_crash_a_reader(hub: TestHub, mara: Person) -> None:
@@ -245,7 +245,7 @@ async def test_a_fragmented_request_is_forwarded_intact(hub: TestHub, mara: Pers
         connection.send(b"GET /packages/acorn HTTP/1.1\r\nhost: hub\r\nuser-ag")
         assert await connection.silent(0.05)
         connection.send(b"ent: x\r\n\r\nGET /names HTTP/1.1\r\nhost: hub\r\n\r\n")
-        assert [(await connection.answer()).status for _ in range(2)] == [200, 200]
+        assert [(await connection.read_response()).status for _ in range(2)] == [200, 200]
 
 
 async def test_an_upload_through_a_reader_arrives(hub: TestHub, mara: Person) -> None:
@@ -259,9 +259,9 @@ async def test_an_upload_through_a_reader_arrives(hub: TestHub, mara: Person) ->
             content_type="application/octet-stream",
             expect="100-continue",
         )
-        assert (await connection.answer()).status == 100
+        assert (await connection.read_response()).status == 100
         connection.send(data)
-        assert (await connection.answer()).status == 201
+        assert (await connection.read_response()).status == 201
         assert await status(connection, "/packages/upload") == 200
 
 

@@ -141,9 +141,9 @@ class Cluster:
 
 @pytest.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    made = Cluster()
-    yield made
-    for member in made.members.values():
+    instance = Cluster()
+    yield instance
+    for member in instance.members.values():
         await member.close()
 
 

@@ -31,9 +31,9 @@ def disk():
 
 @pytest.fixture
 async def writer(disk, tmp_path):
-    made = ObjectWriter(disk, Spool(tmp_path), Timings(mirror_store_delay_s=3600))
-    yield made
-    await made.close()
+    instance = ObjectWriter(disk, Spool(tmp_path), Timings(mirror_store_delay_s=3600))
+    yield instance
+    await instance.close()
 
 
 def store(writer, data, *, can_wait=True):

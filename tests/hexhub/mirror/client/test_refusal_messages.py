@@ -11,7 +11,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.errors import HubError
 from hexhub.mirror.client import refusal_messages
-from tests.hexhub.mirror.client.test_upstream import asking, serving
+from tests.hexhub.mirror.client.test_upstream import serving, upstream_client
 from tests.hexhub.test_config import configured
 from tests.hexhub.vendors import ENTRY, with_vendor
 from tests.support.clock import ManualClock
@@ -55,7 +55,10 @@ async def test_the_public_upstream_is_quoted_in_the_log_and_in_doctor(tmp_path, 
     async def refuse(request):
         return Response(status=status, headers=explain(request.headers["Authorization"]))
 
-    async with serving(refuse) as url, asking(url, tmp_path, auth_key="s3cr3t") as upstream:
+    async with (
+        serving(refuse) as url,
+        upstream_client(url, tmp_path, auth_key="s3cr3t") as upstream,
+    ):
         with capture_logs() as lines:
             for name in ("oak", "elm"):
                 with pytest.raises(HubError) as refused:

@@ -23,13 +23,13 @@ from hexhub.mirror.client.upstream import Fetched, Upstream, UpstreamSettings
 from hexhub.storage.spool import Spool
 from tests.support.clock import ManualClock
 
-Answer = Callable[[BaseRequest], Awaitable[StreamResponse]]
+Handler = Callable[[BaseRequest], Awaitable[StreamResponse]]
 
 
 @asynccontextmanager
-async def serving(answer: Answer, context: ssl.SSLContext | None = None) -> AsyncIterator[str]:
+async def serving(response: Handler, context: ssl.SSLContext | None = None) -> AsyncIterator[str]:
     """A server that answers so; its URL."""
-    runner = ServerRunner(Server(answer), shutdown_timeout=0.1)
+    runner = ServerRunner(Server(response), shutdown_timeout=0.1)
     await runner.setup()
     await TCPSite(runner, "127.0.0.1", 0, ssl_context=context).start()
     try:
@@ -40,16 +40,16 @@ async def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Asyn
 
 
 @asynccontextmanager
-async def asking(
+async def upstream_client(
     url: str, folder: Path, clock: Clock | None = None, **settings: object
 ) -> AsyncIterator[Upstream]:
-    made = UpstreamSettings(
+    instance = UpstreamSettings(
         urls={"repo": url, "api": url, "builds": url},
         wait_s=1.0,
         retry_delay_s=0.001,
         **settings,  # type: ignore[arg-type]
     )
-    upstream = Upstream(made, Spool(folder / "spool"), clock or Clock())
+    upstream = Upstream(instance, Spool(folder / "spool"), clock or Clock())
     try:
         yield upstream
     finally:
@@ -69,11 +69,11 @@ async def test_proxy_environment_variables_are_honored(
 ) -> None:
     async with serving(_hello) as proxy:
         monkeypatch.setenv("http_proxy", proxy)
-        async with asking("http://upstream.invalid", tmp_path) as upstream:
+        async with upstream_client("http://upstream.invalid", tmp_path) as upstream:
             body = await upstream.fetch("repo", "names", _bytes, size_max=100)
             assert body == b"hello http://upstream.invalid/names"
         monkeypatch.setenv("no_proxy", "127.0.0.1")
-        async with asking(proxy, tmp_path) as upstream:
+        async with upstream_client(proxy, tmp_path) as upstream:
             assert await upstream.fetch("repo", "names", _bytes, size_max=100) == b"hello /names"
 
 
@@ -113,9 +113,9 @@ def _certificate(folder: Path) -> tuple[ssl.SSLContext, Path]:
 async def test_a_private_ca_is_trusted_only_when_configured(tmp_path: Path) -> None:
     context, ca_file = _certificate(tmp_path)
     async with serving(_hello, context) as url:
-        async with asking(url, tmp_path, ca_file=ca_file) as upstream:
+        async with upstream_client(url, tmp_path, ca_file=ca_file) as upstream:
             assert await upstream.fetch("repo", "names", _bytes, size_max=100) == b"hello /names"
-        async with asking(url, tmp_path, retry_attempts=0) as upstream:
+        async with upstream_client(url, tmp_path, retry_attempts=0) as upstream:
             with pytest.raises(Unreachable):
                 await upstream.fetch("repo", "names", _bytes, size_max=100)
 
@@ -123,7 +123,7 @@ async def test_a_private_ca_is_trusted_only_when_configured(tmp_path: Path) -> N
 async def test_the_connection_limit_is_enforced(tmp_path: Path) -> None:
     now, most = 0, 0
 
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         nonlocal now, most
         now += 1
         most = max(most, now)
@@ -131,7 +131,7 @@ async def test_the_connection_limit_is_enforced(tmp_path: Path) -> None:
         now -= 1
         return Response(text="x")
 
-    async with serving(answer) as url, asking(url, tmp_path, connections=3) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path, connections=3) as upstream:
         await asyncio.gather(
             *(upstream.fetch("repo", str(n), _bytes, size_max=100) for n in range(30))
         )
@@ -139,10 +139,10 @@ async def test_the_connection_limit_is_enforced(tmp_path: Path) -> None:
 
 
 async def test_a_body_above_its_bound_is_refused(tmp_path: Path) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         return Response(body=bytes(101))
 
-    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path) as upstream:
         with pytest.raises(BadUpstreamResponse, match="more than 100 bytes"):
             await upstream.fetch("repo", "names", _bytes, size_max=100)
 
@@ -151,10 +151,10 @@ async def test_a_body_above_its_bound_is_refused(tmp_path: Path) -> None:
 async def test_object_store_statuses_for_a_missing_key_mean_not_found(
     tmp_path: Path, status: int
 ) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         return Response(status=status)
 
-    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path) as upstream:
         with pytest.raises(NotFound):
             await upstream.fetch("repo", "packages/x", _bytes, size_max=100)
         assert upstream.circuit.state == "closed"
@@ -162,48 +162,48 @@ async def test_object_store_statuses_for_a_missing_key_mean_not_found(
 
 @pytest.mark.parametrize("status", [201, 204, 304, 400, 418])
 async def test_an_unexpected_status_is_a_bad_upstream_response(tmp_path: Path, status: int) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         return Response(status=status)
 
-    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path) as upstream:
         with pytest.raises(BadUpstreamResponse):
             await upstream.fetch("repo", "packages/x", _bytes, size_max=100)
 
 
 async def test_redirects_are_followed_and_loops_are_rejected(tmp_path: Path) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         if request.path == "/there":
             return Response(text="there")
         target = "/there" if request.path == "/here" else request.path
         return Response(status=302, headers={"Location": target})
 
-    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path) as upstream:
         assert await upstream.fetch("repo", "here", _bytes, size_max=100) == b"there"
         with pytest.raises(BadUpstreamResponse, match="too many redirects"):
             await upstream.fetch("repo", "round", _bytes, size_max=100)
 
 
 async def test_an_error_does_not_quote_a_signed_redirect(tmp_path: Path) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         if request.query:
             assert request.transport is not None
             request.transport.write(b"not HTTP\r\n\r\n")
         return Response(status=302, headers={"Location": "/file?signature=secret"})
 
-    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+    async with serving(handle) as url, upstream_client(url, tmp_path) as upstream:
         with pytest.raises(Unreachable, match="Bad status line") as raised:
             await upstream.fetch("repo", "file", _bytes, size_max=100)
     assert "secret" not in f"{raised.value} {upstream.circuit.last_error}"
 
 
 async def test_an_unresponsive_upstream_times_out(tmp_path: Path) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         await asyncio.sleep(3600)
         return Response()
 
     async with (
-        serving(answer) as url,
-        asking(url, tmp_path, timeout_s=0.05, retry_attempts=1) as upstream,
+        serving(handle) as url,
+        upstream_client(url, tmp_path, timeout_s=0.05, retry_attempts=1) as upstream,
     ):
         with pytest.raises(Unreachable):
             await upstream.fetch("repo", "names", _bytes, size_max=100)
@@ -211,7 +211,7 @@ async def test_an_unresponsive_upstream_times_out(tmp_path: Path) -> None:
 
 
 async def test_fetches_leave_no_spool_files(tmp_path: Path) -> None:
-    async with serving(_hello) as url, asking(url, tmp_path) as upstream:
+    async with serving(_hello) as url, upstream_client(url, tmp_path) as upstream:
         await upstream.fetch("repo", "names", _bytes, size_max=100)
         with pytest.raises(BadUpstreamResponse):
             await upstream.fetch("repo", "names", _bytes, size_max=2)
@@ -236,7 +236,7 @@ async def test_retries_use_exponential_backoff_with_jitter(
     async with serving(fail) as url:
         for number in range(8):
             pauses.append([])
-            async with asking(url, tmp_path / str(number), retry_attempts=4) as upstream:
+            async with upstream_client(url, tmp_path / str(number), retry_attempts=4) as upstream:
                 monkeypatch.setattr("hexhub.mirror.client.upstream.asyncio.sleep", sleep)
                 with pytest.raises(Unreachable):
                     await upstream.fetch("repo", "x", _bytes, size_max=10)
@@ -253,19 +253,19 @@ async def test_the_upstream_key_is_sent_only_to_the_repository_host(
 ) -> None:
     seen: list[tuple[str, str | None]] = []
 
-    def noting(name: str, elsewhere: str | None = None) -> Answer:
-        async def answer(request: BaseRequest) -> StreamResponse:
+    def noting(name: str, elsewhere: str | None = None) -> Handler:
+        async def handle(request: BaseRequest) -> StreamResponse:
             seen.append((name, request.headers.get("Authorization")))
             if elsewhere and request.path == "/moved":
                 return Response(status=302, headers={"Location": elsewhere + "/there"})
             return Response(text="hello")
 
-        return answer
+        return handle
 
     async with (
         serving(noting("stranger")) as stranger,
         serving(noting("repo", stranger)) as url,
-        asking(url, tmp_path, auth_key="Bearer canary") as upstream,
+        upstream_client(url, tmp_path, auth_key="Bearer canary") as upstream,
     ):
         upstream.settings.urls["api"] = stranger
         upstream.settings.urls["builds"] = f"{url}/builds"
@@ -285,16 +285,16 @@ async def test_the_upstream_key_is_sent_only_to_the_repository_host(
 
 
 @pytest.mark.parametrize(
-    ("key", "said"), [(None, "requires authentication: set"), ("wrong", "rejected")]
+    ("key", "message"), [(None, "requires authentication: set"), ("wrong", "rejected")]
 )
 async def test_an_upstream_401_names_the_auth_key_setting(
-    tmp_path: Path, key: str | None, said: str
+    tmp_path: Path, key: str | None, message: str
 ) -> None:
-    async def answer(request: BaseRequest) -> StreamResponse:
+    async def handle(request: BaseRequest) -> StreamResponse:
         return Response(status=401)
 
-    async with serving(answer) as url, asking(url, tmp_path, auth_key=key) as upstream:
-        with pytest.raises(BadUpstreamResponse, match=f"the upstream {said} UPSTREAM_AUTH_KEY"):
+    async with serving(handle) as url, upstream_client(url, tmp_path, auth_key=key) as upstream:
+        with pytest.raises(BadUpstreamResponse, match=f"the upstream {message} UPSTREAM_AUTH_KEY"):
             await upstream.fetch("repo", "names", _bytes, size_max=100)
 
 
@@ -308,14 +308,17 @@ async def test_only_a_failure_of_the_upstream_suspends_other_files(
 ):
     seen = []
 
-    async def answer(request):
+    async def handle(request):
         seen.append(request.path)
         fails = request.path.startswith(prefix)
         return Response(status=status, headers=headers) if fails else Response(text="good")
 
     clock = ManualClock()
     clock.stop()
-    async with serving(answer) as url, asking(url, tmp_path, clock, retry_attempts=0) as upstream:
+    async with (
+        serving(handle) as url,
+        upstream_client(url, tmp_path, clock, retry_attempts=0) as upstream,
+    ):
         for number in list(range(8)) * 8:
             with pytest.raises(Unreachable):
                 await upstream.fetch("repo", f"bad{number}", _bytes, size_max=100)

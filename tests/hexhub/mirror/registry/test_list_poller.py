@@ -14,7 +14,7 @@ from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from tests.hexhub import hubs
-from tests.hexhub.mirror.test_confusion import _reserve as reserve
+from tests.hexhub.mirror.test_confusion import reserve_name as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.support.polling import eventually
 
@@ -38,7 +38,7 @@ async def poll(pair, *, refresh=False, **later):
     await mirror.copies.flush()
 
 
-async def theirs(pair, path=PINE):
+async def upstream_body(pair, path=PINE):
     return (await pair.upstream.nobody.get(path)).body
 
 
@@ -111,7 +111,7 @@ async def test_unchanged_poll_costs_two_conditional_requests_and_no_write(polled
 
 async def test_unchanged_list_with_another_etag_costs_no_write(polled):
     applied = polled.hub.hub.store.applied
-    polled.between.replayed["/versions"] = await theirs(polled, "/versions")
+    polled.between.replayed["/versions"] = await upstream_body(polled, "/versions")
     await poll(polled, seconds=30)
     assert polled.between.statuses[-1] == ("/versions", 200)
     assert polled.hub.hub.store.applied == applied
@@ -138,7 +138,7 @@ async def test_upstream_change_takes_effect_within_two_minutes(polled, change, r
     await change(polled)
     await poll(polled, seconds=121, refresh=refresh)
     assert polled.between.requests[PINE] == 1 + refresh
-    assert (await polled.get(PINE)).body == await theirs(polled) != old
+    assert (await polled.get(PINE)).body == await upstream_body(polled) != old
 
 
 async def test_removed_package_is_evicted_without_a_client_request(polled):
@@ -152,7 +152,7 @@ async def test_removed_package_is_evicted_without_a_client_request(polled):
 async def test_lists_that_disagree_confirm_nothing(polled, upstream_keys):
     key = signing_key.load_private_key(upstream_keys[0].read_bytes())
     names = wire.decode_names(
-        wire.unseal(await theirs(polled, "/names"), key.public_key(), size_max=1 << 20)
+        wire.unseal(await upstream_body(polled, "/names"), key.public_key(), size_max=1 << 20)
     )
     rest = [entry for entry in names.packages if entry.name != "pine"]
     polled.between.replayed["/names"] = wire.seal(wire.encode_names("hexpm", rest), key)
@@ -161,7 +161,7 @@ async def test_lists_that_disagree_confirm_nothing(polled, upstream_keys):
 
 
 async def test_lists_that_go_back_in_time_expire(polled):
-    old = await theirs(polled, "/names")
+    old = await upstream_body(polled, "/names")
     polled.upstream.clock.ahead = timedelta(hours=1)
     await polled.publish("oak", "2.0.0")
     await poll(polled, seconds=30)
@@ -188,7 +188,7 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
 
 
 async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled):
-    polled.between.replayed[PINE] = await theirs(polled)
+    polled.between.replayed[PINE] = await upstream_body(polled)
     await release(polled)
     for _ in range(20):
         await poll(polled, seconds=30, refresh=True)
@@ -196,7 +196,7 @@ async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled
     polled.between.replayed.clear()
     await poll(polled, hours=1, refresh=True)
     row = mirror_of(polled).copies.get("packages/pine")
-    assert await mirror_of(polled).verified.read(row) == await theirs(polled)
+    assert await mirror_of(polled).verified.read(row) == await upstream_body(polled)
 
 
 async def test_used_package_is_revalidated_in_the_background(polled):
@@ -263,7 +263,7 @@ async def test_new_release_is_revalidated_for_a_day_and_confirmed_after_a_restar
             assert (await first.get(PINE)).headers["X-Cache"] == "REVALIDATED"
             await pair.publish("pine", "1.0.0", {"replaced": b"content"})
             await poll(first, days=2, refresh=True)
-            assert (await first.get(PINE)).body == await theirs(pair)
+            assert (await first.get(PINE)).body == await upstream_body(pair)
             await pair.publish("oak", "1.0.0")
             hub.clock.ahead = timedelta()
             await first.get("/packages/oak")
@@ -304,7 +304,7 @@ async def test_older_row_does_not_inherit_the_validation_time_of_a_newer_one(pol
     await poll(polled, minutes=10, refresh=True)
     assert mirror.copies.get(older.path).checksum != older.checksum
     await polled.hub.hub.store.transact(lambda tx: tx.put(older))  # as a delayed 0.3.0 member does
-    assert (await polled.get(PINE)).body == await theirs(polled)
+    assert (await polled.get(PINE)).body == await upstream_body(polled)
 
 
 async def test_rejected_list_is_not_downloaded_on_every_poll(polled):
@@ -346,7 +346,7 @@ async def test_changed_package_is_served_while_it_cannot_be_stored(polled, monke
     body = await polled.publish("pine", "1.1.0")
     await poll(polled, minutes=3)
     for _ in range(3):
-        assert (await polled.get(PINE)).body == await theirs(polled)
+        assert (await polled.get(PINE)).body == await upstream_body(polled)
         await poll(polled, seconds=1)
         assert (await polled.get("/tarballs/pine-1.1.0.tar")).body == body
         await poll(polled, seconds=1)

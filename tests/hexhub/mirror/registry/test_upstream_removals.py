@@ -65,8 +65,8 @@ async def test_a_removed_release_is_unlisted_and_later_updates_still_apply(
 ) -> None:
     pair = staff.pair
     await staff.remove("pine", "1.1.0")
-    said = {"reason": "security", "message": "leaks"}
-    retired = await pair.author.post("/api/packages/pine/releases/1.0.0/retire", said)
+    fields = {"reason": "security", "message": "leaks"}
+    retired = await pair.author.post("/api/packages/pine/releases/1.0.0/retire", fields)
     assert retired.status == 204
     assert await staff.later("/packages/pine") == 200
     body = (await pair.get("/packages/pine")).body
@@ -246,8 +246,8 @@ async def test_cached_tarballs_of_removed_releases_are_marked(
     assert "1 cached release removed upstream" in (await root.get("/admin")).text
     assert "1 removed upstream" in (await root.get("/admin/kept")).text
     assert "removed upstream" in (await root.get("/admin/kept/larch")).text
-    said = await rule_verdicts.evaluate_release(hub.hub, "hexpm", "larch", "1.0.0")
-    assert (said.refused, rule_verdicts.REMOVED in said.why) == (False, True)
+    result = await rule_verdicts.evaluate_release(hub.hub, "hexpm", "larch", "1.0.0")
+    assert (result.refused, rule_verdicts.REMOVED in result.why) == (False, True)
 
     # What is read anew after a start, or when another node's tables come as a whole.
     copies.removed.clear()
@@ -270,9 +270,9 @@ async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staf
     pair = staff.pair
     assert pair.hub.hub.mirror is not None
     copies = pair.hub.hub.mirror.copies
-    kept = copies.get("tarballs/pine-1.1.0.tar")
-    assert kept is not None
-    copies.put(msgspec.structs.replace(kept, removed_at=pair.hub.hub.now()))
+    cached = copies.get("tarballs/pine-1.1.0.tar")
+    assert cached is not None
+    copies.put(msgspec.structs.replace(cached, removed_at=pair.hub.hub.now()))
     pair.upstream.clock.ahead = pair.hub.clock.ahead
     await pair.publish("pine", "1.2.0")
     await staff.later("/packages/pine")

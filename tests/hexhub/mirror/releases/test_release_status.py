@@ -39,9 +39,9 @@ async def test_removal_fails_the_first_check_and_outlasts_the_cache(pair, versio
     mirror = pair.hub.hub.mirror
     for fault in (None, "503"):
         pair.between.fault = fault
-        answer = await gate(pair, "pine", "1.1.0")
-        assert answer.status == 422
-        assert [each["kind"] for each in answer.value["findings"][0]["reasons"]] == ["removed"]
+        response = await gate(pair, "pine", "1.1.0")
+        assert response.status == 422
+        assert [each["kind"] for each in response.value["findings"][0]["reasons"]] == ["removed"]
         assert await rule_verdicts.removed_upstream(pair.hub.hub, "hexpm", "pine", "1.1.0")
         mirror.evict(mirror.copies.all())
     await mirror.facts.flush()
@@ -92,8 +92,8 @@ async def test_refusal_is_not_absence(pair, fault, only, lists_cached):
         assert (await pair.get("/names")).status == 200
     pair.between.fault, pair.between.only = fault, only
     pair.hub.clock.ahead += timedelta(minutes=5)
-    answer = await gate(pair, "pine", "1.0.0")
-    assert (answer.status, answer.value["outcome"]) == (503, "incomplete")
+    response = await gate(pair, "pine", "1.0.0")
+    assert (response.status, response.value["outcome"]) == (503, "incomplete")
     error = (await statistics(pair.hub.hub.mirror))["upstream"]["last_error"]
     assert (error is None) == bool(only)
 

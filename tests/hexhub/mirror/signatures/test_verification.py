@@ -173,8 +173,8 @@ def _is_refused(body: bytes) -> bool:
 
 
 def test_upstream_docs_archives_need_only_be_valid_gzip() -> None:
-    told = {path.name: _is_refused(path.read_bytes()) for path in ARCHIVES}
-    assert [name for name, refused in told.items() if refused] == ["plain_tar.tar.gz"]
+    reported = {path.name: _is_refused(path.read_bytes()) for path in ARCHIVES}
+    assert [name for name, refused in reported.items() if refused] == ["plain_tar.tar.gz"]
 
 
 def test_a_truncated_docs_archive_is_rejected() -> None:

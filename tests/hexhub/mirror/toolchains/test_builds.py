@@ -27,7 +27,7 @@ def _line(name: str, body: bytes | None) -> str:
 
 
 @pytest.fixture
-def there(pair: Pair) -> dict[str, bytes]:
+def upstream_files(pair: Pair) -> dict[str, bytes]:
     """What the upstream has, by path."""
     elixir = _line("main", ELIXIR) + _line("v1.18.4-otp-27", ELIXIR) + _line("v1.0.0", None)
     pair.between.replayed |= {
@@ -42,40 +42,42 @@ def there(pair: Pair) -> dict[str, bytes]:
 
 @pytest.mark.parametrize("base", ["", "/repo"])
 async def test_builds_and_their_lists_are_cached_unchanged(
-    pair: Pair, there: dict[str, bytes], base: str
+    pair: Pair, upstream_files: dict[str, bytes], base: str
 ) -> None:
-    for path, body in list(there.items()):
-        answer = await pair.get(base + path)
-        assert (answer.status, answer.body) == (200, body), path
+    for path, body in list(upstream_files.items()):
+        response = await pair.get(base + path)
+        assert (response.status, response.body) == (200, body), path
     pair.between.fault = "reset"
     pair.hub.clock.ahead = timedelta(days=90)
-    for path, body in there.items():
+    for path, body in upstream_files.items():
         assert (await pair.get(base + path)).body == body, path
 
 
 async def test_a_branch_build_is_refetched_when_its_checksum_changes(
-    pair: Pair, there: dict[str, bytes]
+    pair: Pair, upstream_files: dict[str, bytes]
 ) -> None:
     assert (await pair.get("/builds/elixir/main.zip")).body == ELIXIR
-    there["/builds/elixir/main.zip"] = b"of the day after"
-    there["/builds/elixir/builds.txt"] = _line("main", b"of the day after").encode()
+    upstream_files["/builds/elixir/main.zip"] = b"of the day after"
+    upstream_files["/builds/elixir/builds.txt"] = _line("main", b"of the day after").encode()
     assert (await pair.get("/builds/elixir/main.zip")).body == ELIXIR
     pair.hub.clock.ahead = timedelta(hours=3)
     assert (await pair.get("/builds/elixir/main.zip")).body == b"of the day after"
 
 
-async def test_a_build_with_a_wrong_checksum_is_502(pair: Pair, there: dict[str, bytes]) -> None:
-    there["/builds/elixir/main.zip"] = b"something else"
+async def test_a_build_with_a_wrong_checksum_is_502(
+    pair: Pair, upstream_files: dict[str, bytes]
+) -> None:
+    upstream_files["/builds/elixir/main.zip"] = b"something else"
     assert (await pair.get("/builds/elixir/main.zip")).status == 502
 
 
-async def test_a_build_that_is_newer_than_the_cached_list_is_served(pair, there):
+async def test_a_build_that_is_newer_than_the_cached_list_is_served(pair, upstream_files):
     pair.hub.clock.stop()
     path, listing = f"{FOLDER}/OTP-28.0.tar.gz", f"{FOLDER}/builds.txt"
     assert [(await pair.get(path)).status for _ in range(3)] == [404] * 3
     assert pair.between.requests[listing] == 1
-    there[path] = b"new"
-    there[listing] += _line("OTP-28.0", b"new").encode()
+    upstream_files[path] = b"new"
+    upstream_files[listing] += _line("OTP-28.0", b"new").encode()
     pair.hub.clock.advance(6)
     assert (await pair.get(path)).body == b"new"
 
@@ -90,17 +92,21 @@ def _zip(body: bytes) -> bytes:
 @pytest.mark.parametrize("size", [10, 400_000], ids=["in memory", "spooled"])
 @pytest.mark.parametrize(("ending", "pack"), [(".zip", _zip), (".tar.gz", gzip.compress)])
 async def test_a_build_without_a_listed_checksum_must_be_a_complete_archive(
-    pair: Pair, there: dict[str, bytes], ending: str, pack: Callable[[bytes], bytes], size: int
+    pair: Pair,
+    upstream_files: dict[str, bytes],
+    ending: str,
+    pack: Callable[[bytes], bytes],
+    size: int,
 ) -> None:
     path, archive = f"/builds/elixir/v1.0.0{ending}", pack(random.Random(1).randbytes(size))
     for body, status in ((LOGIN_PAGE, 502), (archive[:-10], 502), (archive, 200)):
-        there[path] = body
+        upstream_files[path] = body
         pair.hub.clock.ahead += timedelta(minutes=1)
         assert (await pair.get(path)).status == status
-    there[path] = pack(b"rebuilt")
+    upstream_files[path] = pack(b"rebuilt")
     assert (await pair.get(path)).body == archive
     pair.hub.clock.ahead += timedelta(days=3)
-    assert (await pair.get(path)).body == there[path]
+    assert (await pair.get(path)).body == upstream_files[path]
 
 
 async def test_a_rebuilt_installer_is_fetched_again(pair: Pair) -> None:
@@ -139,7 +145,7 @@ async def test_build_that_is_newer_than_its_cached_list_is_served(pair: Pair, pa
     "path", ["elixir/v9.zip", "elixir/main.exe", "elixir", "gleam/builds.txt", "otp/a/b/c/x.tar.gz"]
 )
 async def test_an_unlisted_build_is_not_requested_upstream(
-    pair: Pair, there: dict[str, bytes], path: str
+    pair: Pair, upstream_files: dict[str, bytes], path: str
 ) -> None:
     assert (await pair.get(f"/builds/{path}")).status == 404
     assert set(pair.between.requests) <= {"/builds/elixir/builds.txt"}
@@ -147,9 +153,9 @@ async def test_an_unlisted_build_is_not_requested_upstream(
 
 @pytest.mark.parametrize("body", [b"", b"<html>\nmain 0123abc\n</html>", b"\xff\xfe", b"Not found"])
 async def test_a_malformed_build_list_is_502(
-    pair: Pair, there: dict[str, bytes], body: bytes
+    pair: Pair, upstream_files: dict[str, bytes], body: bytes
 ) -> None:
-    there["/builds/elixir/builds.txt"] = body
+    upstream_files["/builds/elixir/builds.txt"] = body
     assert (await pair.get("/builds/elixir/builds.txt")).status == 502
 
 

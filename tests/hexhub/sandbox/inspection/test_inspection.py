@@ -33,7 +33,7 @@ async def inspecting(timings) -> AsyncIterator[TarballInspector]:
     await running.close()
 
 
-def here(data: bytes) -> tuple[object, str | None]:
+def read_in_process(data: bytes) -> tuple[object, str | None]:
     """The same from a reading in this process: a tarball or its metadata, and why it is refused."""
     try:
         return read(data), None
@@ -50,14 +50,14 @@ async def test_the_worker_and_in_process_reader_agree_on_every_golden_file(
 ) -> None:
     files = [golden(case) for case in CASES]
     answers = await asyncio.gather(*map(inspecting.read, files))
-    told = 0
-    for case, data, answer in zip(CASES, files, answers, strict=True):
-        if answer is None:  # left to a reading here
+    reported = 0
+    for case, data, response in zip(CASES, files, answers, strict=True):
+        if response is None:  # left to a reading here
             continue
-        told += 1
-        assert pformat((answer.tarball, answer.problem)) == pformat(here(data)), case
-        assert (answer.scanned is None) == (answer.problem is not None), case
-    assert told > len(files) * 0.9
+        reported += 1
+        assert pformat((response.tarball, response.problem)) == pformat(read_in_process(data)), case
+        assert (response.scanned is None) == (response.problem is not None), case
+    assert reported > len(files) * 0.9
 
 
 @pytest.mark.parametrize("extra", [b"1180591620717411303424", b"{1, 2, 3}"])

@@ -27,11 +27,11 @@ def test_markdown_conversion_omits_navigation_and_footer() -> None:
 
 
 @pytest.mark.parametrize(
-    ("anchor", "said", "other"), [("a/1", "First", "Second"), ("<>/2", "Second", "First")]
+    ("anchor", "message", "other"), [("a/1", "First", "Second"), ("<>/2", "Second", "First")]
 )
-def test_an_anchor_extracts_only_its_function(anchor: str, said: str, other: str) -> None:
+def test_an_anchor_extracts_only_its_function(anchor: str, message: str, other: str) -> None:
     text = entry(PAGE, anchor)
-    assert said in text
+    assert message in text
     assert other not in text
 
 

@@ -45,21 +45,21 @@ def html(text: str, path: str = "README.md") -> str:
     ],
 )
 def test_scripts_styles_and_embedded_content_are_removed(evil: str) -> None:
-    made = html(f"before\n\n{evil}\n\nafter").lower()
+    rendered = html(f"before\n\n{evil}\n\nafter").lower()
     for trace in ("<script", "<style", "<svg", "<iframe", "<form", "<button", "<base", "<meta"):
-        assert trace not in made
+        assert trace not in rendered
     for trace in (" onerror=", " onload=", " onclick=", " ontoggle=", " style="):
-        assert trace not in made.replace("&quot;", '"') or f"<img{trace}" not in made
-    assert 'href="javascript' not in made
-    assert 'href="data' not in made
-    assert "before" in made
+        assert trace not in rendered.replace("&quot;", '"') or f"<img{trace}" not in rendered
+    assert 'href="javascript' not in rendered
+    assert 'href="data' not in rendered
+    assert "before" in rendered
 
 
 def test_pictures_come_from_the_package_and_others_become_links() -> None:
-    made = html("![logo](assets/logo.png) ![badge](https://img.example.org/b.svg)")
-    assert 'src="/packages/a/1.0.0/raw/assets/logo.png"' in made
-    assert made.count("<img") == 1
-    assert 'href="https://img.example.org/b.svg"' in made
+    rendered = html("![logo](assets/logo.png) ![badge](https://img.example.org/b.svg)")
+    assert 'src="/packages/a/1.0.0/raw/assets/logo.png"' in rendered
+    assert rendered.count("<img") == 1
+    assert 'href="https://img.example.org/b.svg"' in rendered
 
 
 def test_external_images_get_a_limited_number_of_proxy_urls() -> None:
@@ -67,16 +67,16 @@ def test_external_images_get_a_limited_number_of_proxy_urls() -> None:
         "![a](https://one.example.org/a.svg) ![b](logo.png) [![c](//two.example.org/c.png)](x)\n\n"
         '<img src="HTTP://three.example.org/d.png" width=40 onerror=1> <img src="data:image/png,x">'
     )
-    made = readme.render(text, "README.md", "/files", "/raw", "/picture")
-    assert made.pictures == [
+    rendered = readme.render(text, "README.md", "/files", "/raw", "/picture")
+    assert rendered.pictures == [
         "https://one.example.org/a.svg",
         "https://two.example.org/c.png",
         "HTTP://three.example.org/d.png",
     ]
     for number in range(3):
-        assert f'src="/picture/{number}"' in made.html
-    assert "example.org" not in made.html
-    assert made.html.count("<img") == 4
+        assert f'src="/picture/{number}"' in rendered.html
+    assert "example.org" not in rendered.html
+    assert rendered.html.count("<img") == 4
     many = readme.render("![x](https://example.org/x.png)\n" * 150, "README.md", "/f", "/r", "/p")
     assert len(many.pictures) == readme.PICTURES_MAX
     assert many.html.count('<a href="https://example.org/x.png"') == 50
@@ -90,21 +90,21 @@ def test_external_image_urls_are_never_loaded_directly(address: str) -> None:
 
 
 def test_relative_links_stay_inside_the_package() -> None:
-    made = html("[a](CHANGELOG.md#one) [b](../../../etc/passwd)", "docs/README.md")
-    assert 'href="/packages/a/1.0.0/files/docs/CHANGELOG.md#one"' in made
-    assert 'href="/packages/a/1.0.0/files/etc/passwd"' in made
+    rendered = html("[a](CHANGELOG.md#one) [b](../../../etc/passwd)", "docs/README.md")
+    assert 'href="/packages/a/1.0.0/files/docs/CHANGELOG.md#one"' in rendered
+    assert 'href="/packages/a/1.0.0/files/etc/passwd"' in rendered
 
 
 def test_readme_ids_are_prefixed_to_avoid_collisions() -> None:
-    made = html("# Search\n\n<a id='search' name='hits'></a> [up](#search)")
-    assert 'id="search"' not in made
-    assert 'href="#readme-search"' in made
+    rendered = html("# Search\n\n<a id='search' name='hits'></a> [up](#search)")
+    assert 'id="search"' not in rendered
+    assert 'href="#readme-search"' in rendered
 
 
 def test_only_syntax_highlighting_classes_are_retained() -> None:
-    made = html("<span class='button danger k'>a</span>\n\n```elixir\ndef a, do: 1\n```")
-    assert "button" not in made
-    assert '<span class="kd">def</span>' in made
+    rendered = html("<span class='button danger k'>a</span>\n\n```elixir\ndef a, do: 1\n```")
+    assert "button" not in rendered
+    assert '<span class="kd">def</span>' in rendered
 
 
 def test_a_plain_text_readme_is_escaped_and_preformatted() -> None:
@@ -128,9 +128,9 @@ def timings():
 
 @pytest.fixture
 async def rendering(timings) -> AsyncIterator[Renderer]:
-    made = Renderer(timings)
-    yield made
-    await made.close()
+    instance = Renderer(timings)
+    yield instance
+    await instance.close()
 
 
 VALUES = {"path": "README.md", "files": "/f", "raw": "/r", "max_wait_s": 60.0}
@@ -172,15 +172,15 @@ async def test_the_render_queue_is_limited_per_account(rendering: Renderer) -> N
 @pytest.mark.parametrize("unit", ["<div>", "<!--", "<?", "<!x ", "<ul><li>", "<b><i>"])
 def test_deep_or_unterminated_markup_renders_with_bounded_depth(unit: str) -> None:
     """Elements beyond a depth are left out; what takes no end is not looked through again."""
-    made = html("before\n\n" + unit * 60_000)
-    assert "before" in made
-    assert made.count("<div>") <= readme.DEPTH_MAX
+    rendered = html("before\n\n" + unit * 60_000)
+    assert "before" in rendered
+    assert rendered.count("<div>") <= readme.DEPTH_MAX
 
 
 def test_a_long_list_without_end_tags_retains_every_item() -> None:
-    made = html("<ul>" + "<li>a" * 300 + "</ul><p>one<p>two")
-    assert made.count("<li>") == 300
-    assert "two" in made
+    rendered = html("<ul>" + "<li>a" * 300 + "</ul><p>one<p>two")
+    assert rendered.count("<li>") == 300
+    assert "two" in rendered
 
 
 async def test_diff_hunks_have_line_numbers(rendering: Renderer) -> None:

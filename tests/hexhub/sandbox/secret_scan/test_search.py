@@ -69,8 +69,8 @@ def test_a_finding_has_its_file_and_line() -> None:
 @pytest.mark.parametrize("at", [WINDOW - 20, WINDOW, 2 * WINDOW - OVERLAP - 3, 3 * WINDOW + 5])
 def test_a_credential_across_two_windows_is_found_once(at: int) -> None:
     filler = (b"x" * 99 + b"\n") * (at // 100) + b"x" * (at % 100) + b" "
-    said = found(file=filler + token() + b"\n" + b"y" * WINDOW)
-    assert said == (Match("file", at // 100 + 1, "GitHub token"),)
+    result = found(file=filler + token() + b"\n" + b"y" * WINDOW)
+    assert result == (Match("file", at // 100 + 1, "GitHub token"),)
 
 
 def test_a_match_never_spans_two_files() -> None:
@@ -92,8 +92,8 @@ def test_package_metadata_exempts_files_from_the_scan() -> None:
     assert plain.keys() == {"found", "ignore", "ignored", "candidates", "overflowed"}
     assert (plain["found"], plain["ignore"], plain["ignored"]) == ([], (), 0)
     contents = gzip.compress(plain_tar(files), mtime=0)
-    said = metadata("pine", secret_scan={"ignore": ["test/fixtures/**"]})
-    scanned = process.scan(crafted(said, contents=contents))
+    fields = metadata("pine", secret_scan={"ignore": ["test/fixtures/**"]})
+    scanned = process.scan(crafted(fields, contents=contents))
     assert scanned["found"] == [("lib/a.ex", 1, "GitHub token")]
     assert (scanned["ignore"], scanned["ignored"]) == (("test/fixtures/**",), 1)
 
@@ -117,8 +117,8 @@ async def test_a_hostile_line_of_eight_megabytes_is_searched_to_its_end(text: by
 
     search = SecretScanner()
     try:
-        said = await search.scan(len(body), pieces, "mara")
+        output = await search.scan(len(body), pieces, "mara")
     finally:
         await search.close()
-    assert said.why_not is None
-    assert Finding("b", 1, "GitHub token") in said.found
+    assert output.why_not is None
+    assert Finding("b", 1, "GitHub token") in output.found

@@ -13,10 +13,10 @@ ANY = string.ascii_letters + string.digits
 
 def matching(pattern: str, chance: random.Random) -> str:
     """A random text that an expression matches, with as few repetitions as it takes."""
-    return _made(parser.parse(pattern), chance)
+    return _generate(parser.parse(pattern), chance)
 
 
-def _made(nodes: Any, chance: random.Random) -> str:
+def _generate(nodes: Any, chance: random.Random) -> str:
     return "".join(_one(kind, value, chance) for kind, value in nodes)
 
 
@@ -27,11 +27,11 @@ def _one(kind: Any, value: Any, chance: random.Random) -> str:
         return chance.choice(_characters(value))
     if kind in (op.MAX_REPEAT, op.MIN_REPEAT):
         least, _, inner = value
-        return "".join(_made(inner, chance) for _ in range(least))
+        return "".join(_generate(inner, chance) for _ in range(least))
     if kind is op.SUBPATTERN:
-        return _made(value[3], chance)
+        return _generate(value[3], chance)
     if kind is op.BRANCH:
-        return _made(value[1][0], chance)
+        return _generate(value[1][0], chance)
     if kind in (op.ANY, op.NOT_LITERAL):
         return "x"
     assert kind is op.AT, kind

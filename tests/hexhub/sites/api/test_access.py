@@ -11,7 +11,7 @@ import pytest_asyncio
 from hexhub.domain.accounts import organization_keys
 from hexhub.node import app
 from hexhub.sites.api import testing
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import docs, package
 from tests.hexhub.shared_hub import hub as hub
 
@@ -317,7 +317,7 @@ IN_THE_MATRIX = (
 NOT_THE_API = ("/api/cluster/", "/api/admin/")
 
 
-def _fits(pattern: str, path: str) -> bool:
+def _matches_route(pattern: str, path: str) -> bool:
     parts, wanted = path.partition("?")[0].split("/"), pattern.split("/")
     return len(parts) == len(wanted) and all(
         one == two or two.startswith("{") for one, two in zip(parts, wanted, strict=True)
@@ -334,7 +334,7 @@ async def test_every_route_has_a_row() -> None:
     rowless = {
         (method, pattern)
         for method, pattern in routes
-        if not any(row.method == method and _fits(pattern, row.path) for row in TABLE)
+        if not any(row.method == method and _matches_route(pattern, row.path) for row in TABLE)
         and not any(part in pattern for part in IN_THE_MATRIX)
     }
     assert rowless == set(ELSEWHERE)
@@ -364,19 +364,19 @@ async def test_each_caller_gets_the_status_of_the_table(
 ) -> None:
     got, expected = {}, {}
     for name in CALLERS:
-        answer = await _ask(callers[name], row)
+        response = await request_row(callers[name], row)
         status = row.named.get(name, row.others)
-        said = answer.value["message"] if answer.status in (401, 403, 404) else None
-        if said is not None and MISSING_WORD.match(said):
-            said = NO_PAGE
-        if said is not None and said.startswith(EXPIRED):
-            said = EXPIRED
-        got[name] = (answer.status, said)
+        message = response.value["message"] if response.status in (401, 403, 404) else None
+        if message is not None and MISSING_WORD.match(message):
+            message = NO_PAGE
+        if message is not None and message.startswith(EXPIRED):
+            message = EXPIRED
+        got[name] = (response.status, message)
         expected[name] = (status, _message(status, name, row))
     assert got == expected
 
 
-async def _ask(caller: Person, row: Row) -> Answer:
+async def request_row(caller: Person, row: Row) -> Response:
     upload = row.method == "POST" and row.path.endswith(("/releases", "/docs"))
     data = b"no archive" if upload else None
     return await caller.request(row.method, row.path, json=row.body, data=data)
@@ -387,9 +387,9 @@ async def test_every_401_has_a_challenge_and_nothing_else_has(
     callers: dict[str, Person], row: Row
 ) -> None:
     for name in CALLERS:
-        answer = await _ask(callers[name], row)
-        challenge = answer.headers.get("WWW-Authenticate")
-        assert challenge == ("Basic realm=hex" if answer.status == 401 else None)
+        response = await request_row(callers[name], row)
+        challenge = response.headers.get("WWW-Authenticate")
+        assert challenge == ("Basic realm=hex" if response.status == 401 else None)
 
 
 PUBLISH = NO_WRITE | {"organization": 201}
@@ -399,8 +399,8 @@ PUBLISH = NO_WRITE | {"organization": 201}
 async def test_publishing_a_new_package_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str
 ) -> None:
-    answer = await callers[name].publish(package(f"new_{name}"))
-    assert answer.status == PUBLISH.get(name, 201)
+    response = await callers[name].publish(package(f"new_{name}"))
+    assert response.status == PUBLISH.get(name, 201)
 
 
 @pytest.mark.parametrize(
@@ -416,8 +416,8 @@ async def test_publishing_a_new_package_enforces_each_callers_permissions(
 async def test_publish_validates_the_tarball_before_package_permissions(
     callers: dict[str, Person], name: str, status: int
 ) -> None:
-    answer = await callers[name].publish(b"no tarball")
-    assert answer.status == status
+    response = await callers[name].publish(b"no tarball")
+    assert response.status == status
 
 
 @pytest.mark.parametrize(
@@ -445,8 +445,8 @@ async def test_replacing_a_release_enforces_each_callers_permissions(
 async def test_private_publishing_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str, status: int
 ) -> None:
-    answer = await callers[name].publish(package(f"own_{name}"), repository="forest")
-    assert answer.status == status
+    response = await callers[name].publish(package(f"own_{name}"), repository="forest")
+    assert response.status == status
 
 
 async def test_a_package_key_cannot_recreate_its_deleted_package(hub: TestHub) -> None:
@@ -455,11 +455,11 @@ async def test_a_package_key_cannot_recreate_its_deleted_package(hub: TestHub) -
     await mara.publish(package("gone"))
     of_gone = await hub.key("mara", "package:gone")
     assert (await of_gone.delete("/api/packages/gone/releases/1.0.0")).status == 204
-    for answer in (
+    for response in (
         await of_gone.publish(package("gone")),
         await of_gone.post("/api/packages/gone/releases", data=package("gone")),
     ):
-        assert (answer.status, answer.value["message"]) == (401, NOT_AUTHORIZED)
+        assert (response.status, response.value["message"]) == (401, NOT_AUTHORIZED)
 
 
 async def test_a_disabled_account_is_rejected_immediately(hub: TestHub) -> None:

@@ -26,7 +26,7 @@ from hexhub.schema import (
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import only_public, private_and_public
 from tests.hexhub.grants import code, second_factor
-from tests.hexhub.hubs import AGENT, Answer, Person, TestHub
+from tests.hexhub.hubs import AGENT, Person, Response, TestHub
 from tests.hexhub.packages import Requirement, docs, package
 from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
 from tests.support.issuer import issuing
@@ -42,7 +42,7 @@ class Approver:
     def __init__(self, hub: TestHub, person: Person, secret: str) -> None:
         self.hub, self.person, self.secret = hub, person, secret
 
-    async def __call__(self, path: str, act: str = "approve", **given: object) -> Answer:
+    async def __call__(self, path: str, act: str = "approve", **given: object) -> Response:
         headers = {"x-hex-otp": code(self.hub, self.secret)}
         return await self.person.post(f"{path}/{act}", given, headers=headers)
 
@@ -52,7 +52,9 @@ async def approver(hub: TestHub, name: str, **more: object) -> Approver:
     return Approver(hub, person, await second_factor(hub, name))
 
 
-async def ask(hub: TestHub, approvals: int, repository: str = "acme", name: str = "") -> None:
+async def require_approvals(
+    hub: TestHub, approvals: int, repository: str = "acme", name: str = ""
+) -> None:
     """Have releases approved by so many people."""
     given = {"approvals": approvals}
     await hub.hub.store.transact(
@@ -71,7 +73,7 @@ async def mara(hub: TestHub, olaf: Approver, core) -> Person:
     mara = await hub.user("mara", password=PASSWORD)
     await hub.organization("acme", mara, olaf="admin")
     await core.create(mara)
-    await ask(hub, 1)
+    await require_approvals(hub, 1)
     return mara
 
 
@@ -83,34 +85,34 @@ async def everywhere(hub: TestHub, reader: Person) -> str:
         *("/api/repos/acme/packages", "/api/repos/acme/packages/core", "/api/packages?search=core"),
         *("/repos/acme/docs/core/1.1.0/index.html", "/repos/acme/docs/core/"),
     )
-    said = b""
+    output = b""
     for path in paths:
-        answer = await reader.get(path)
-        body = answer.body
+        response = await reader.get(path)
+        body = response.body
         if body[:2] == b"\x1f\x8b":
             body = gzip.decompress(body)
-        said += body
-    return said.decode("latin-1")
+        output += body
+    return output.decode("latin-1")
 
 
 async def test_a_staged_release_is_hidden_until_it_is_approved(
     hub: TestHub, mara: Person, olaf: Approver
 ) -> None:
-    answer = await mara.publish(package("core", "1.1.0"), repository="acme")
-    assert answer.status == 201
-    assert answer.value["version"] == "1.1.0"
-    assert answer.value["html_url"].endswith("/staged/acme/core/1.1.0")
-    assert answer.headers["X-Hex-Message"] == '"core 1.1.0 is awaiting approval";level=warn'
+    response = await mara.publish(package("core", "1.1.0"), repository="acme")
+    assert response.status == 201
+    assert response.value["version"] == "1.1.0"
+    assert response.value["html_url"].endswith("/staged/acme/core/1.1.0")
+    assert response.headers["X-Hex-Message"] == '"core 1.1.0 is awaiting approval";level=warn'
     assert (await mara.post(f"{CORE}/docs", data=docs("hidden words"))).status == 201
     file = "/repos/acme/tarballs/core-1.1.0.tar"
     for person in (mara, olaf.person):
         assert (await person.get(CORE)).status == 404
         assert (await person.get(file)).status == 404
         assert (await person.get("/repos/acme/docs/core-1.1.0.tar.gz")).status == 404
-        said = await everywhere(hub, person)
-        assert "1.0.0" in said
-        assert "1.1.0" not in said
-        assert "hidden words" not in said
+        token_claims = await everywhere(hub, person)
+        assert "1.0.0" in token_claims
+        assert "1.1.0" not in token_claims
+        assert "hidden words" not in token_claims
     (waits,) = (await olaf.person.get("/api/repos/acme/staged")).value
     assert (waits["version"], waits["approvals"], waits["needed"]) == ("1.1.0", [], 1)
 
@@ -133,13 +135,13 @@ async def test_old_clients_get_no_message_that_crashes_them(
     hub: TestHub, mara: Person, core
 ) -> None:
     for version, agent in (("2.0.0", "hex/2.1.0"), ("2.0.1", "hex/2.4.2"), ("2.0.2", AGENT)):
-        answer = await mara.post(
+        response = await mara.post(
             f"/api/repos/{core.repository}/publish",
             data=package("core", version),
             headers={"User-Agent": agent},
         )
-        assert answer.status == 201
-        assert ("X-Hex-Message" in answer.headers) is (agent == AGENT)
+        assert response.status == 201
+        assert ("X-Hex-Message" in response.headers) is (agent == AGENT)
 
 
 @private_and_public
@@ -194,10 +196,10 @@ async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged, core):
         body = {"grant_type": "client_credentials", "client_secret": secret, "scope": "api"}
         body["client_id"] = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
         secret = "Bearer " + (await hub.nobody.post("/api/oauth/token", body)).value["access_token"]
-    answer = await Person(hub, None, secret).publish(
+    response = await Person(hub, None, secret).publish(
         package("core", "1.1.0"), repository=core.repository
     )
-    assert answer.status == 201
+    assert response.status == 201
     assert (await olaf(f"{core.api}/releases/1.1.0")).status == 403
 
 
@@ -207,7 +209,7 @@ async def test_a_new_tarball_resets_the_two_required_approvals(
 ) -> None:
     tomas = await approver(hub, "tomas")
     await admin(hub, "tomas")
-    await ask(hub, 2)
+    await require_approvals(hub, 2)
     first = await mara.publish(package("core", "1.1.0"), repository=core.repository)
     assert (await olaf(f"{core.api}/releases/1.1.0")).status == 202
     assert (await olaf(f"{core.api}/releases/1.1.0")).status == 409
@@ -218,7 +220,7 @@ async def test_a_new_tarball_resets_the_two_required_approvals(
     answers = await asyncio.gather(
         olaf(f"{core.api}/releases/1.1.0"), tomas(f"{core.api}/releases/1.1.0")
     )
-    assert sorted(answer.status for answer in answers) == [200, 202]
+    assert sorted(response.status for response in answers) == [200, 202]
 
 
 async def admin(hub: TestHub, name: str) -> None:
@@ -268,7 +270,7 @@ async def test_a_public_package_can_require_approval(hub: TestHub, olaf: Approve
     anna = await hub.user("anna")
     assert (await anna.publish(package("pine", "1.0.0"))).status == 201
     assert (await anna.put("/api/packages/pine/owners/olaf", {"level": "full"})).status == 204
-    await ask(hub, 1, "hexpm", "pine")
+    await require_approvals(hub, 1, "hexpm", "pine")
     await anna.publish(package("pine", "1.1.0"))
     assert (await hub.nobody.get("/tarballs/pine-1.1.0.tar")).status == 404
     log = await hub.nobody.get("/api/packages/pine/audit-logs")
@@ -287,9 +289,9 @@ async def test_the_review_page_shows_changes_and_accepts_an_approval(
         "CHANGELOG.md": b"# Changelog\n\n## 1.1.0\n\n- better\n\n## 1.0.0\n\n- first\n",
     }
     needs = {"jason": Requirement("~> 1.4")}
-    await ask(hub, 0)
+    await require_approvals(hub, 0)
     await mara.publish(package("jason", "1.4.0"))
-    await ask(hub, 1)
+    await require_approvals(hub, 1)
     await mara.publish(
         tarball("core", "1.1.0", files, requirements=needs), repository=core.repository
     )
@@ -299,10 +301,10 @@ async def test_the_review_page_shows_changes_and_accepts_an_approval(
     await browser.sign_in("tomas", PASSWORD)
     assert "core 1.1.0" in (await browser.get("/staged")).text
     page = await browser.get(f"/staged/{core.repository}/core/1.1.0")
-    told = page.text.partition("<h2>Changes since")[0]
-    assert "better" in told
-    assert "first" not in told
-    assert "jason" in told
+    reported = page.text.partition("<h2>Changes since")[0]
+    assert "better" in reported
+    assert "first" not in reported
+    assert "jason" in reported
     assert "a.ex" in page.text
     # The diff page's filter must not let a link hide files from an approver.
     assert "a.ex" in (await browser.get(f"/staged/{core.repository}/core/1.1.0?find=nothing")).text
@@ -316,7 +318,7 @@ async def test_the_review_page_shows_changes_and_accepts_an_approval(
 async def test_rules_stay_editable_after_the_last_release_is_reverted(
     hub: TestHub, mara: Person
 ) -> None:
-    await ask(hub, 2, name="core")
+    await require_approvals(hub, 2, name="core")
     assert (await mara.delete("/api/repos/acme/packages/core/releases/1.0.0")).status == 204
     path = "/api/repos/acme/packages/core/publishing"
     changed = await mara.request("PATCH", path, json={"secret_scan_ignore": ["test/**"]})

@@ -16,7 +16,12 @@ from tests.hexhub import grants, hubs
 from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import ERLANG, Person
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_approvals import CORE, ask, mara as mara, olaf as olaf
+from tests.hexhub.sites.api.test_approvals import (
+    CORE,
+    mara as mara,
+    olaf as olaf,
+    require_approvals,
+)
 from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
 from tests.support.issuer import issuing
 
@@ -125,7 +130,7 @@ async def create_client(hub, mara, ci, credential, repository, name="core"):
             refreshed = tokens and await grants.refresh(hub, tokens["refresh_token"])
             # A sign-in expires before a staged release does.
             is_valid = refreshed and refreshed.status == 200
-            tokens = refreshed.value if is_valid else await grants.let_in(hub, "mara")
+            tokens = refreshed.value if is_valid else await grants.authorize_device(hub, "mara")
         else:
             grant = {"grant_type": JWT_BEARER, "scope": f"package:{repository}/{name}"}
             grant["assertion"] = ci.token(jti=str(next(numbers)))
@@ -204,7 +209,7 @@ async def test_docs_after_a_quick_approval_need_their_own(client, olaf):
 
 
 async def test_one_of_two_approvals_does_not_end_the_wait(hub, client, olaf):
-    await ask(hub, 2)
+    await require_approvals(hub, 2)
     assert (await olaf(CORE)).status == 202
     assert await client.poll() == "staged"
 
@@ -229,7 +234,7 @@ async def test_a_direct_upload_has_no_status_and_deletes_the_result(hub, client,
     old = f"{client.releases}/1.0.0"
     for release in (CORE, old):
         assert (await olaf(release, "reject", reason="no")).status == 204
-    await ask(hub, 0)
+    await require_approvals(hub, 0)
     published = (await mara.publish(package("core", "1.1.0"), repository="acme")).value
     assert "status" not in published
     assert published["url"].endswith(CORE)
@@ -281,7 +286,7 @@ async def test_the_polling_url_is_below_the_url_that_the_client_uses(tmp_path):
     async with hubs.running(tmp_path, hexhub_alternate_urls="https://branch.example") as hub:
         mara = await hub.user("mara")
         await hub.organization("acme", mara)
-        await ask(hub, 1)
+        await require_approvals(hub, 1)
         for host, url in (("branch.example", "https://branch.example"), ("other", hub.hub.url)):
             response = await mara.post(
                 "/api/repos/acme/publish", data=package("core", "1.1.0"), headers={"Host": host}

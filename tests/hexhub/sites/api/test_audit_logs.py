@@ -13,9 +13,9 @@ def acorn(version: str = "1.0.0") -> bytes:
 
 
 async def actions(who: Person, path: str) -> list[str]:
-    answer = await who.get(path)
-    assert answer.status == 200, answer.body
-    return [entry["action"] for entry in answer.value]
+    response = await who.get(path)
+    assert response.status == 200, response.body
+    return [entry["action"] for entry in response.value]
 
 
 async def test_a_user_audit_log_lists_actions_newest_first(hub: TestHub, mara: Person) -> None:

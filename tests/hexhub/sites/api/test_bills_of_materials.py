@@ -28,10 +28,10 @@ VERSIONS = {"1.6": SchemaVersion.V1_6, "1.7": SchemaVersion.V1_7}
 @pytest.mark.parametrize("version", VERSIONS)
 async def test_cyclonedx_is_valid_and_whole(hub: TestHub, mara: Person, version: str) -> None:
     await mara.put(LOCK, data=AFFECTED)
-    answer = await mara.get(f"{SBOM}?version={version}")
-    assert answer.status == 200
-    assert JsonStrictValidator(VERSIONS[version]).validate_str(answer.body.decode()) is None
-    value = json.loads(answer.body)
+    response = await mara.get(f"{SBOM}?version={version}")
+    assert response.status == 200
+    assert JsonStrictValidator(VERSIONS[version]).validate_str(response.body.decode()) is None
+    value = json.loads(response.body)
     by_name = {each["name"]: each for each in value["components"]}
     core = PackageURL.from_string(by_name["core"]["purl"])
     assert (core.type, core.namespace, core.name, core.version) == ("hex", "acme", "core", "3.0.0")
@@ -45,9 +45,9 @@ async def test_cyclonedx_is_valid_and_whole(hub: TestHub, mara: Person, version:
 
 async def test_spdx_is_valid(hub: TestHub, mara: Person) -> None:
     await mara.put(LOCK, data=AFFECTED)
-    answer = await mara.get(f"{SBOM}?format=spdx")
+    response = await mara.get(f"{SBOM}?format=spdx")
     # The library takes no address of this machine for one.
-    text = answer.body.decode().replace(hub.hub.url, "https://hub.example")
+    text = response.body.decode().replace(hub.hub.url, "https://hub.example")
     document = JsonLikeDictParser().parse(json.loads(text))
     assert validate_full_spdx_document(document) == []
     assert {each.name for each in document.packages} == {"acme/shop", "acorn", "birch", "core"}

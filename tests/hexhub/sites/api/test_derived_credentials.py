@@ -13,7 +13,7 @@ from hexhub.domain.lifecycle import access_review, package_moves
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.errors import Forbidden, Unauthenticated
 from hexhub.schema import Key, Publisher, Token
-from tests.hexhub.grants import bearer, code, exchange, let_in, second_factor
+from tests.hexhub.grants import authorize_device, bearer, code, exchange, second_factor
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, TOKEN, ci, operate
@@ -202,7 +202,7 @@ async def test_access_lost_during_an_upload_is_noticed_before_the_commit(hub, ma
 async def test_a_narrowed_key_or_ended_session_cannot_finish_an_upload(hub, mara, published):
     key = principal(hub, await hub.key("mara", "api", "repositories"))
     await second_factor(hub, "mara")
-    await let_in(hub, "mara", "api:write")
+    await authorize_device(hub, "mara", "api:write")
     with hub.hub.store.view() as view:
         client = principals.of_token(view, next(view.scan(Token)), hub.hub.now())
     commit = partial(hub.hub.store.transact, permissions.require_owner)
@@ -226,11 +226,14 @@ async def grantable(credential, path, headers=None):
     ):
         domain, _, resource = text.partition(":")
         body = {"name": "k", "permissions": [{"domain": domain, "resource": resource}]}
-        answer = await credential.post(path, body, headers=headers)
-        if answer.status == 201:
+        response = await credential.post(path, body, headers=headers)
+        if response.status == 201:
             granted.add(text)
         else:
-            assert (answer.status, f"permission {text}," in answer.value["message"]) == (403, True)
+            assert (response.status, f"permission {text}," in response.value["message"]) == (
+                403,
+                True,
+            )
     return granted
 
 
@@ -240,8 +243,11 @@ async def test_only_a_personal_api_key_grants_fetch_access_that_it_lacks(hub, ma
     otp = {"x-hex-otp": code(hub, await second_factor(hub, "mara"))}
     for credential, expected in (
         (await hub.key("mara", "api"), write | fetch),
-        (bearer(hub, "mara", await let_in(hub, "mara", "api repositories")), write | fetch),
-        (bearer(hub, "mara", await let_in(hub, "mara", "api")), write),
+        (
+            bearer(hub, "mara", await authorize_device(hub, "mara", "api repositories")),
+            write | fetch,
+        ),
+        (bearer(hub, "mara", await authorize_device(hub, "mara", "api")), write),
         (bearer(hub, "mara", await exchange(hub, mara, "api")), write),
     ):
         for path in ("/api/keys", "/api/orgs/acme/keys"):

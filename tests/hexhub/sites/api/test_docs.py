@@ -26,11 +26,11 @@ async def test_docs_are_published_shown_fetched_and_deleted(
     archive = f"http://localhost:4000/docs/{name}-1.0.0.tar.gz"
     assert (await hub.nobody.get(_path(name))).status == 404
     before = (await mara.get(f"/api/packages/{name}")).value["updated_at"]
-    answer = await mara.post(_path(name), data=docs(name))
-    assert (answer.status, answer.body) == (201, b"")
-    assert answer.headers["Location"] == archive
-    assert answer.headers["Cache-Control"] == "public, max-age=60"
-    assert "Content-Type" not in answer.headers
+    response = await mara.post(_path(name), data=docs(name))
+    assert (response.status, response.body) == (201, b"")
+    assert response.headers["Location"] == archive
+    assert response.headers["Cache-Control"] == "public, max-age=60"
+    assert "Content-Type" not in response.headers
     found = await hub.nobody.get(_path(name))
     assert (found.status, found.headers["Location"]) == (302, archive)
     assert (await hub.nobody.get(f"/docs/{name}-1.0.0.tar.gz")).body == docs(name)
@@ -68,8 +68,8 @@ async def test_private_docs_are_fetched_from_their_repository(
     await mara.publish(package("oak"), repository=name)
     path = f"/api/repos/{name}/packages/oak/releases/1.0.0/docs"
     archive = f"/repos/{name}/docs/oak-1.0.0.tar.gz"
-    answer = await mara.post(path, data=docs("private"))
-    assert answer.headers["Location"] == f"http://localhost:4000{archive}"
+    response = await mara.post(path, data=docs("private"))
+    assert response.headers["Location"] == f"http://localhost:4000{archive}"
     assert (await mara.get(archive)).body == docs("private")
     assert (await hub.nobody.get(archive)).status == 404
     assert (await hub.nobody.get(path)).status == 404
@@ -80,23 +80,23 @@ async def test_golden_archives_are_taken_or_refused(
     hub: TestHub, mara: Person, name: str, file: str
 ) -> None:
     """As hexpm decides later, out of the publisher's sight; and with an index page."""
-    said = ARCHIVES[file]
+    result = ARCHIVES[file]
     body = golden.read(file if "/" in file else f"docs/{file}")
     await mara.publish(package(name))
     before = hub.traces()
-    answer = await mara.post(_path(name), data=body)
+    response = await mara.post(_path(name), data=body)
     good = (
-        isinstance(said["hexpm_upload_inflated_size"], int)
-        and said["hexdocs_verdict"].startswith("publish")
-        and said["has_index"]
+        isinstance(result["hexpm_upload_inflated_size"], int)
+        and result["hexdocs_verdict"].startswith("publish")
+        and result["has_index"]
     )
     if good:
-        assert answer.status == 201
+        assert response.status == 201
         assert (await hub.nobody.get(f"/docs/{name}-1.0.0.tar.gz")).body == body
     else:
-        assert answer.status == 422
-        assert set(answer.errors) == {"tar"}
-        assert isinstance(answer.errors["tar"], str)
+        assert response.status == 422
+        assert set(response.errors) == {"tar"}
+        assert isinstance(response.errors["tar"], str)
         assert hub.traces() == before
         assert (await hub.nobody.get(_path(name))).status == 404
 
@@ -107,6 +107,6 @@ async def test_an_invalid_docs_archive_is_422(
 ) -> None:
     await mara.publish(package(name))
     before = hub.traces()
-    answer = await mara.post(_path(name), data=body)
-    assert (answer.status, set(answer.errors)) == (422, {"tar"})
+    response = await mara.post(_path(name), data=body)
+    assert (response.status, set(response.errors)) == (422, {"tar"})
     assert hub.traces() == before

@@ -51,5 +51,5 @@ async def test_a_missing_or_inaccessible_download_is_404(hub: TestHub, acorn: Pe
         "/api/repos/forest/packages/acorn/releases/1.0.0",
     ):
         for kind in ("download", "docs/download"):
-            answer = await hub.nobody.get(f"{path}/{kind}")
-            assert (answer.status, answer.value["status"]) == (404, 404)
+            response = await hub.nobody.get(f"{path}/{kind}")
+            assert (response.status, response.value["status"]) == (404, 404)

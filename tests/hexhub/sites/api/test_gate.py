@@ -42,13 +42,13 @@ async def test_unknowable_dependencies_pass_unless_an_advisory_is_stored(hub):
         '"paid": {:hex, :paid, "1.0.0", "", [:mix], [], "Some-Vendor.io"}',
         '"fork": {:git, "https://example.org/fork.git", "0123abc", []}',
     )
-    answer = await hub.nobody.post("/api/check?fail=low", data=lock)
-    assert (answer.status, answer.value["outcome"]) == (200, "passed")
-    reasons = {each["package"]: each["reason"] for each in answer.value["not_checked"]}
+    response = await hub.nobody.post("/api/check?fail=low", data=lock)
+    assert (response.status, response.value["outcome"]) == (200, "passed")
+    reasons = {each["package"]: each["reason"] for each in response.value["not_checked"]}
     assert reasons == {"acorn": "no_upstream", "paid": "other_repository", "fork": "git"}
     await put(hub, advisory())
-    answer = await hub.nobody.post("/api/check?fail=high", data=lock)
-    assert (answer.status, answer.value["outcome"]) == (422, "failed")
+    response = await hub.nobody.post("/api/check?fail=high", data=lock)
+    assert (response.status, response.value["outcome"]) == (422, "failed")
 
 
 async def test_a_mistyped_parameter_never_disables_the_gate(hub):
@@ -104,8 +104,8 @@ async def test_a_locked_optional_dependency_constrains_the_update(hub, mara):
         "/api/packages/birch/releases/0.3.0/retire", {"reason": "security", "message": "unsafe"}
     )
     for more, clean in (({}, "0.4.0"), ({"acorn": "1.2.0"}, None)):
-        answer = await mara.post("/api/check", data=mix_lock({"birch": "0.3.0"} | more))
-        assert answer.value["findings"][0]["clean_version"] == clean
+        response = await mara.post("/api/check", data=mix_lock({"birch": "0.3.0"} | more))
+        assert response.value["findings"][0]["clean_version"] == clean
 
 
 async def test_an_acceptance_covers_one_project_until_it_expires(hub, mara):
@@ -113,8 +113,8 @@ async def test_an_acceptance_covers_one_project_until_it_expires(hub, mara):
     assert (await status(mara, "shop"), await status(mara, "blog")) == (200, 422)
     for query, expected in {"": 422, "project=acme": 422, "project=acme/shop": 200}.items():
         assert (await mara.post(f"/api/check?fail=low&{query}", data=AFFECTED)).status == expected
-    answer = await mara.put(f"{LOCK}?format=sarif&file=./my%20apps/mix.lock", data=AFFECTED)
-    (run,) = json.loads(answer.body)["runs"]
+    response = await mara.put(f"{LOCK}?format=sarif&file=./my%20apps/mix.lock", data=AFFECTED)
+    (run,) = json.loads(response.body)["runs"]
     (result,) = run["results"]
     assert result["suppressions"][0]["justification"] == "Not reachable"
     assert (
@@ -155,9 +155,9 @@ async def test_accepting_needs_permission_a_reason_and_a_date(hub, mara):
 async def test_mutated_lock_files_never_cause_a_server_error(hub, mara):
     statuses = set()
     for text in mutations(seed=2, count=120):
-        answer = await mara.put(f"{LOCK}?format=sarif", data=text.encode())
-        statuses.add(answer.status)
-        if answer.status == 200:
+        response = await mara.put(f"{LOCK}?format=sarif", data=text.encode())
+        statuses.add(response.status)
+        if response.status == 200:
             assert (await mara.get(f"{PROJECTS}/shop/sbom?format=spdx")).status == 200, text
     assert statuses == {200, 400}
 
@@ -197,15 +197,15 @@ async def test_third_party_lists_the_only_repositories_that_are_skipped(hub, mar
         (hub.nobody, "oban", "third_party=other,oban", 200),
         (hub.nobody, "acme", "third_party=oban", 403),
     ):
-        answer = await caller.post(f"/api/check?fail=low&{query}", data=lock_from(repository))
-        assert answer.status == expected, (repository, query)
+        response = await caller.post(f"/api/check?fail=low&{query}", data=lock_from(repository))
+        assert response.status == expected, (repository, query)
 
 
 async def test_a_reference_becomes_a_valid_uri_in_sarif(hub):
     references = [{"type": "ADVISORY", "url": "https://example.org/a b|ü?c=%20#d"}]
     await put(hub, advisory(id="ACME-1", references=references))
-    answer = await hub.nobody.post("/api/check?format=sarif", data=AFFECTED)
-    (rule,) = json.loads(answer.body)["runs"][0]["tool"]["driver"]["rules"]
+    response = await hub.nobody.post("/api/check?format=sarif", data=AFFECTED)
+    (rule,) = json.loads(response.body)["runs"][0]["tool"]["driver"]["rules"]
     assert rule["helpUri"] == "https://example.org/a%20b%7C%C3%BC?c=%20#d"
 
 

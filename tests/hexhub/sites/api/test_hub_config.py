@@ -56,7 +56,7 @@ async def test_an_apply_is_attributed_to_the_key_owner(hub: TestHub, pipeline: P
 
 
 @pytest.mark.parametrize(
-    ("data", "said"),
+    ("data", "message"),
     [
         (b"rules: [\n", "line 2"),
         (b"rulez: []\n", "unknown key rulez"),
@@ -66,10 +66,10 @@ async def test_an_apply_is_attributed_to_the_key_owner(hub: TestHub, pipeline: P
     ],
 )
 async def test_an_invalid_configuration_is_422_and_changes_nothing(
-    pipeline: Person, data: bytes, said: str
+    pipeline: Person, data: bytes, message: str
 ) -> None:
     refused = await pipeline.put(PATH, data=data)
-    assert (refused.status, said in json.dumps(refused.value)) == (422, True), refused.value
+    assert (refused.status, message in json.dumps(refused.value)) == (422, True), refused.value
     assert (await pipeline.get(PATH)).value == {}
 
 

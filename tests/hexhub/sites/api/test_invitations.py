@@ -25,9 +25,9 @@ async def mara(hub: TestHub) -> Person:
 async def test_an_administrator_creates_and_withdraws_an_invitation(
     hub: TestHub, mara: Person
 ) -> None:
-    made = await mara.post(PATH, {"email": "nia@example.org", "role": "write"})
-    assert made.status == 201
-    link = urlsplit(made.value["link"])
+    created = await mara.post(PATH, {"email": "nia@example.org", "role": "write"})
+    assert created.status == 201
+    link = urlsplit(created.value["link"])
     assert link.path == "/invitation"
     (shown,) = (await mara.get(PATH)).value
     assert (shown["email"], shown["role"], shown["mailed"]) == ("nia@example.org", "write", False)
@@ -51,8 +51,8 @@ async def test_an_emailed_invitation_link_is_omitted_from_the_response(tmp_path:
     async with hubs.running(tmp_path, smtp_url="smtp://127.0.0.1:1") as hub:
         mara = await hub.user("mara")
         await hub.organization("acme", mara)
-        answer = await mara.post(PATH, {"email": "Nia@example.org"})
-        assert "link" not in answer.value
+        response = await mara.post(PATH, {"email": "Nia@example.org"})
+        assert "link" not in response.value
         with hub.hub.store.view() as view:
             (mail,) = [each for each in view.scan(Mail) if each.template == "invitation"]
         assert mail.to == "nia@example.org"

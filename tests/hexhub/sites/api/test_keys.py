@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
+from tests.hexhub.hubs import ERLANG, Person, Response, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
-async def _make(person: Person, name: object, *permissions: Any, **more: object) -> Answer:
+async def _create_key(person: Person, name: object, *permissions: Any, **more: object) -> Response:
     body = {"name": name, "permissions": list(permissions)} | more
     return await person.post("/api/keys", body)
 
@@ -23,11 +23,11 @@ async def _make(person: Person, name: object, *permissions: Any, **more: object)
 async def test_a_new_key_works_and_its_secret_is_never_shown_again(
     hub: TestHub, mara: Person, name: str
 ) -> None:
-    made = await _make(mara, name)
-    key = Person(hub, None, made.value["secret"])
+    created = await _create_key(mara, name)
+    key = Person(hub, None, created.value["secret"])
     shown = (await key.get(f"/api/keys/{name}")).value
     listed = (await mara.get("/api/keys")).value
-    assert made.value["permissions"] == [{"domain": "api", "resource": None}]
+    assert created.value["permissions"] == [{"domain": "api", "resource": None}]
     assert shown["authing_key"] is True
     assert shown["secret"] is None
     assert {entry["secret"] for entry in listed} == {None}
@@ -36,26 +36,26 @@ async def test_a_new_key_works_and_its_secret_is_never_shown_again(
 
 
 async def test_a_duplicate_key_name_gets_the_next_numeric_suffix(mara: Person, name: str) -> None:
-    names = [(await _make(mara, name)).value["name"] for _ in range(3)]
+    names = [(await _create_key(mara, name)).value["name"] for _ in range(3)]
     assert names == [name, f"{name}-2", f"{name}-3"]
     await mara.delete(f"/api/keys/{name}-2")
-    assert (await _make(mara, name)).value["name"] == f"{name}-4"
+    assert (await _create_key(mara, name)).value["name"] == f"{name}-4"
     await mara.delete(f"/api/keys/{name}")
-    assert (await _make(mara, name)).value["name"] == name
-    await _make(mara, f"{name}-7")
-    assert (await _make(mara, name)).value["name"] == f"{name}-8"
+    assert (await _create_key(mara, name)).value["name"] == name
+    await _create_key(mara, f"{name}-7")
+    assert (await _create_key(mara, name)).value["name"] == f"{name}-8"
 
 
 async def test_different_owners_can_use_the_same_key_name(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     otto = await hub.user(name)
-    await _make(mara, "shared")
-    assert (await _make(otto, "shared")).value["name"] == "shared"
+    await _create_key(mara, "shared")
+    assert (await _create_key(otto, "shared")).value["name"] == "shared"
 
 
 @pytest.mark.parametrize(
-    ("sent", "kept"),
+    ("sent", "stored"),
     [
         ([], [("api", None)]),
         (None, [("api", None)]),
@@ -77,15 +77,15 @@ async def test_different_owners_can_use_the_same_key_name(
     ],
 )
 async def test_valid_key_permissions_are_accepted(
-    mara: Person, name: str, sent: object, kept: list[tuple[str, str | None]]
+    mara: Person, name: str, sent: object, stored: list[tuple[str, str | None]]
 ) -> None:
     for way in (
         {"json": {"name": name, "permissions": sent}},
         {"erlang": {"name": name, "permissions": sent}},
     ):
-        made = await mara.request("POST", "/api/keys", **way)  # type: ignore[arg-type]
-        assert made.status == 201
-        assert made.value["permissions"] == [{"domain": d, "resource": r} for d, r in kept]
+        created = await mara.request("POST", "/api/keys", **way)  # type: ignore[arg-type]
+        assert created.status == 201
+        assert created.value["permissions"] == [{"domain": d, "resource": r} for d, r in stored]
 
 
 INVALID = "invalid resource for given domain"
@@ -121,8 +121,8 @@ NO_PACKAGE = "you do not have access to this package"
 async def test_invalid_key_permissions_are_422(
     mara: Person, name: str, sent: object, errors: object
 ) -> None:
-    answer = await mara.post("/api/keys", {"name": name, "permissions": sent})
-    assert (answer.status, answer.errors) == (422, {"permissions": errors})
+    response = await mara.post("/api/keys", {"name": name, "permissions": sent})
+    assert (response.status, response.errors) == (422, {"permissions": errors})
     assert (await mara.get(f"/api/keys/{name}")).status == 404
 
 
@@ -155,26 +155,26 @@ async def others(hub: TestHub, mara: Person) -> Person:
 async def test_a_missing_or_invalid_key_name_is_422(
     mara: Person, given: object, problem: str
 ) -> None:
-    answer = await _make(mara, given)
-    assert (answer.status, answer.errors) == (422, {"name": problem})
+    response = await _create_key(mara, given)
+    assert (response.status, response.errors) == (422, {"name": problem})
 
 
 @pytest.mark.parametrize("given", ["a b", "ü", "🌳" * 63, "a.b", "a%2Fb", "{}", "é-2"])
 async def test_a_key_with_an_unusual_name_can_be_fetched_and_deleted(
     mara: Person, given: str
 ) -> None:
-    made = await _make(mara, given)
-    assert made.status == 201
-    path = made.value["url"].removeprefix("http://localhost:4000")
-    assert made.headers["Location"] == path
-    assert (await mara.get(path)).value["name"] == made.value["name"]
+    created = await _create_key(mara, given)
+    assert created.status == 201
+    path = created.value["url"].removeprefix("http://localhost:4000")
+    assert created.headers["Location"] == path
+    assert (await mara.get(path)).value["name"] == created.value["name"]
     assert (await mara.delete(path)).status == 200
 
 
 async def test_a_key_stays_revoked_when_the_clock_moves_back(
     hub: TestHub, mara: Person, name: str
 ) -> None:
-    secret = (await _make(mara, name, {"domain": "api"})).value["secret"]
+    secret = (await _create_key(mara, name, {"domain": "api"})).value["secret"]
     holder = Person(hub, mara.name, secret)
     hub.clock.ahead += timedelta(days=2)
     try:
@@ -187,12 +187,12 @@ async def test_a_key_stays_revoked_when_the_clock_moves_back(
 async def test_revoking_a_key_returns_it_and_invalidates_it(
     hub: TestHub, mara: Person, name: str
 ) -> None:
-    key = Person(hub, None, (await _make(mara, name)).value["secret"])
+    key = Person(hub, None, (await _create_key(mara, name)).value["secret"])
     assert (await key.get("/api/users/me")).status == 200
-    answer = await mara.delete(f"/api/keys/{name}")
-    assert (answer.status, answer.value["name"]) == (200, name)
-    assert answer.value["authing_key"] is False
-    assert answer.value["revoke_at"] is not None
+    response = await mara.delete(f"/api/keys/{name}")
+    assert (response.status, response.value["name"]) == (200, name)
+    assert response.value["authing_key"] is False
+    assert response.value["revoke_at"] is not None
     refused = await key.get("/api/users/me")
     assert (refused.status, refused.value["message"]) == (401, "API key revoked")
     assert (await mara.get(f"/api/keys/{name}")).status == 404
@@ -201,19 +201,19 @@ async def test_revoking_a_key_returns_it_and_invalidates_it(
 
 
 async def test_a_key_may_revoke_itself(hub: TestHub, mara: Person, name: str) -> None:
-    key = Person(hub, None, (await _make(mara, name)).value["secret"])
-    answer = await key.delete(f"/api/keys/{name}")
-    assert answer.value["authing_key"] is True
+    key = Person(hub, None, (await _create_key(mara, name)).value["secret"])
+    response = await key.delete(f"/api/keys/{name}")
+    assert response.value["authing_key"] is True
     assert (await key.get("/api/keys")).status == 401
 
 
 async def test_revoking_all_keys_returns_the_authenticating_key(hub: TestHub, name: str) -> None:
     person = await hub.user(name)
-    second = Person(hub, None, (await _make(person, "second")).value["secret"])
-    answer = await second.request("DELETE", "/api/keys", headers={"Accept": ERLANG})
-    assert (answer.status, answer.value["name"]) == (200, "second")
-    assert answer.value["authing_key"] is True
-    assert answer.value["revoke_at"] is not None
+    second = Person(hub, None, (await _create_key(person, "second")).value["secret"])
+    response = await second.request("DELETE", "/api/keys", headers={"Accept": ERLANG})
+    assert (response.status, response.value["name"]) == (200, "second")
+    assert response.value["authing_key"] is True
+    assert response.value["revoke_at"] is not None
     for key in (person, second):
         assert (await key.get("/api/keys")).value["message"] == "API key revoked"
 
@@ -221,8 +221,8 @@ async def test_revoking_all_keys_returns_the_authenticating_key(hub: TestHub, na
 async def test_revoking_all_keys_with_a_password_returns_null(hub: TestHub, name: str) -> None:
     person = await hub.user(name, password="a good password")
     by_password = hub.basic(name, "a good password")
-    answer = await by_password.delete("/api/keys")
-    assert (answer.status, answer.body) == (200, b"null")
+    response = await by_password.delete("/api/keys")
+    assert (response.status, response.body) == (200, b"null")
     assert (await person.get("/api/keys")).status == 401
     assert (await by_password.get("/api/keys")).value == []
 
@@ -230,9 +230,9 @@ async def test_revoking_all_keys_with_a_password_returns_null(hub: TestHub, name
 async def test_a_key_can_be_created_with_basic_authentication(hub: TestHub, name: str) -> None:
     await hub.user(name, password="a good password")
     for who in (name, name.upper(), f"{name}@example.org", f"{name}@EXAMPLE.org"):
-        made = await _make(hub.basic(who, "a good password"), "laptop")
-        assert made.status == 201
-        assert (await Person(hub, None, made.value["secret"]).get("/api/users/me")).status == 200
+        created = await _create_key(hub.basic(who, "a good password"), "laptop")
+        assert created.status == 201
+        assert (await Person(hub, None, created.value["secret"]).get("/api/users/me")).status == 200
 
 
 @pytest.mark.parametrize("password", ["", "wrong", "a good password ", "A good password"])
@@ -241,16 +241,16 @@ async def test_a_wrong_password_cannot_create_a_key(
 ) -> None:
     hub.clock.ahead += 30 * hub.minute  # so many wrong ones at once would be too many
     for who in ("otto", "nobody_here", "a\0b", "x" * 600):
-        refused = await _make(hub.basic(who, password), "laptop")
+        refused = await _create_key(hub.basic(who, password), "laptop")
         assert refused.status == 401
         assert refused.value["message"] == "invalid username and password combination"
 
 
 async def test_an_expired_key_is_rejected(hub: TestHub, mara: Person, name: str) -> None:
     soon = (hub.hub.now() + hub.minute).isoformat()
-    made = await _make(mara, name, revoke_at=soon)
-    key = Person(hub, None, made.value["secret"])
-    assert made.value["revoke_at"] == soon.replace("+00:00", "Z")
+    created = await _create_key(mara, name, revoke_at=soon)
+    key = Person(hub, None, created.value["secret"])
+    assert created.value["revoke_at"] == soon.replace("+00:00", "Z")
     assert (await key.get("/api/users/me")).status == 200
     hub.clock.ahead += 2 * hub.minute
     refused = await key.get("/api/users/me")
@@ -274,25 +274,25 @@ async def test_an_expired_key_is_rejected(hub: TestHub, mara: Person, name: str)
 async def test_a_key_expiry_must_be_a_future_timestamp(
     mara: Person, name: str, moment: object, problem: str
 ) -> None:
-    answer = await _make(mara, name, revoke_at=moment)
-    assert (answer.status, answer.errors) == (422, {"revoke_at": problem})
+    response = await _create_key(mara, name, revoke_at=moment)
+    assert (response.status, response.errors) == (422, {"revoke_at": problem})
 
 
 async def test_keys_of_an_organization_are_its_own(
     hub: TestHub, mara: Person, others: Person
 ) -> None:
-    made = await mara.post(
+    created = await mara.post(
         "/api/orgs/forest/keys",
         {"name": "ci", "permissions": [{"domain": "repository", "resource": "forest"}]},
     )
-    assert made.status == 201
-    assert made.value["url"] == "http://localhost:4000/api/keys/ci"
-    assert made.headers["Location"] == "/api/keys/ci"
+    assert created.status == 201
+    assert created.value["url"] == "http://localhost:4000/api/keys/ci"
+    assert created.headers["Location"] == "/api/keys/ci"
     assert (await mara.get("/api/keys/ci")).status == 404
     assert (await mara.get("/api/orgs/forest/keys/ci")).value["name"] == "ci"
     assert (await others.get("/api/orgs/forest/keys")).status == 200
     assert (await others.delete("/api/orgs/forest/keys/ci")).status == 404
-    key = Person(hub, None, made.value["secret"])
+    key = Person(hub, None, created.value["secret"])
     assert (await key.get("/repos/forest/packages/oak")).status == 200
     elsewhere = await mara.post(
         "/api/orgs/forest/keys",
@@ -308,19 +308,19 @@ async def test_an_organization_admin_key_creates_keys_only_for_its_organization(
     hub: TestHub, mara: Person
 ) -> None:
     key = await hub.key("forest", "api", "organization", organization=True)
-    made = await key.post("/api/orgs/forest/keys", {"name": "made-by-key"})
-    assert made.status == 201
+    created = await key.post("/api/orgs/forest/keys", {"name": "made-by-key"})
+    assert created.status == 201
     assert (await key.post("/api/orgs/birch/keys", {"name": "no"})).status == 404
-    answer = await key.delete("/api/orgs/forest/keys")
-    assert (answer.status, answer.value["authing_key"]) == (200, True)
+    response = await key.delete("/api/orgs/forest/keys")
+    assert (response.status, response.value["authing_key"]) == (200, True)
 
 
 async def test_a_use_is_noted_at_most_once_in_five_minutes(
     hub: TestHub, mara: Person, name: str
 ) -> None:
-    made = await _make(mara, name)
-    assert "last_use" not in made.value
-    key = Person(hub, None, made.value["secret"])
+    created = await _create_key(mara, name)
+    assert "last_use" not in created.value
+    key = Person(hub, None, created.value["secret"])
 
     async def used_at() -> str:
         await key.get("/api/users/me")

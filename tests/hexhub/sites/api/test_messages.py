@@ -11,7 +11,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import notices
 from hexhub.errors import Invalid
 from tests.hexhub import hubs
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support import packages
 
 
@@ -32,8 +32,8 @@ async def test_every_response_has_the_notice_until_it_is_cleared(hub: TestHub) -
     await store.transact(notices.put, OPERATOR, "down at 18:00", "fatal", now)
 
     for path in ("/api", "/api/packages", "/api/packages/nothing", "/api/users/me"):
-        answer = await hub.nobody.get(path)
-        assert answer.headers["X-Hex-Message"] == '"down at 18:00";level=fatal', path
+        response = await hub.nobody.get(path)
+        assert response.headers["X-Hex-Message"] == '"down at 18:00";level=fatal', path
 
     await store.transact(notices.clear, OPERATOR, now)
     assert "X-Hex-Message" not in (await hub.nobody.get("/api")).headers
@@ -48,9 +48,9 @@ async def test_a_notice_that_a_terminal_cannot_show_is_refused(hub: TestHub, tex
 PASSWORD = "a good password"
 
 
-def advised(answer: Answer, words: str) -> bool:
+def advised(response: Response, words: str) -> bool:
     """Whether a client prints, as a warning, to use this instead."""
-    text, _, level = answer.headers["X-Hex-Message"].rpartition(";")
+    text, _, level = response.headers["X-Hex-Message"].rpartition(";")
     assert level == "level=warn"
     assert (text[0], text[-1], text.count('"')) == ('"', '"', 2)
     return "is retired; " in text and words in text
@@ -78,9 +78,9 @@ async def test_creating_a_key_with_a_password_gets_a_deprecation_warning(hub: Te
     basic = hub.basic("oak", PASSWORD)
 
     for path in ("/api/keys", "/api/orgs/forest/keys"):
-        made = await basic.post(path, {"name": "laptop"})
-        assert made.status == 201, path
-        assert advised(made, "mix hex.user auth"), path
+        created = await basic.post(path, {"name": "laptop"})
+        assert created.status == 201, path
+        assert advised(created, "mix hex.user auth"), path
         by_key = await oak.post(path, {"name": "laptop"})
         assert by_key.status == 201, path
         assert "X-Hex-Message" not in by_key.headers, path
@@ -90,9 +90,9 @@ async def test_creating_a_key_with_a_password_gets_a_deprecation_warning(hub: Te
 async def test_open_registration_has_no_deprecation_warning(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, registration="open") as hub:
         new = {"username": "oak", "email": "oak@example.org", "password": PASSWORD}
-        answer = await hub.nobody.post("/api/users", new)
-    assert answer.status == 201
-    assert "X-Hex-Message" not in answer.headers
+        response = await hub.nobody.post("/api/users", new)
+    assert response.status == 201
+    assert "X-Hex-Message" not in response.headers
 
 
 async def test_notices_and_expiry_warnings_override_deprecation_warnings(
@@ -108,7 +108,7 @@ async def test_notices_and_expiry_warnings_override_deprecation_warnings(
 
 
 @pytest.mark.parametrize(
-    ("client", "told"),
+    ("client", "has_header"),
     [
         ("Hex/2.0.6 (Elixir/1.14.0) (OTP/25.2.3)", True),
         ("Hex/2.1.0 (Elixir/1.14.0) (OTP/25.2.3)", False),
@@ -120,18 +120,21 @@ async def test_notices_and_expiry_warnings_override_deprecation_warnings(
     ],
 )
 async def test_clients_that_crash_on_the_message_header_get_it_in_the_body(
-    hub: TestHub, client: str, told: bool
+    hub: TestHub, client: str, has_header: bool
 ) -> None:
     await hub.user("oak", password=PASSWORD)
     basic = hub.basic("oak", PASSWORD)
     agent = {"User-Agent": client}
 
-    made = await basic.post("/api/keys", {"name": "laptop"}, headers=agent)
+    created = await basic.post("/api/keys", {"name": "laptop"}, headers=agent)
     refused = await hub.nobody.post("/api/users", {"username": "elm"}, headers=agent)
 
-    assert (made.status, refused.status) == (201, 403)
-    assert ("X-Hex-Message" in made.headers, "X-Hex-Message" in refused.headers) == (told, told)
-    assert ("then run mix hex.user auth" in refused.value["message"]) is not told
+    assert (created.status, refused.status) == (201, 403)
+    assert ("X-Hex-Message" in created.headers, "X-Hex-Message" in refused.headers) == (
+        has_header,
+        has_header,
+    )
+    assert ("then run mix hex.user auth" in refused.value["message"]) is not has_header
 
 
 async def test_old_clients_get_the_revoked_key_message_in_the_body(
@@ -141,19 +144,19 @@ async def test_old_clients_get_the_revoked_key_message_in_the_body(
     key = await hub.key("mara", "repositories")
     assert (await mara.delete("/api/keys/test-2")).status == 200
 
-    answer = await key.get("/repos/forest/names", **{"User-Agent": "hex_core/0.15.0 hex/2.4.2"})
+    response = await key.get("/repos/forest/names", **{"User-Agent": "hex_core/0.15.0 hex/2.4.2"})
 
-    assert (answer.status, answer.body) == (404, b"Page not found\nAPI key revoked\n")
-    assert "X-Hex-Message" not in answer.headers
+    assert (response.status, response.body) == (404, b"Page not found\nAPI key revoked\n")
+    assert "X-Hex-Message" not in response.headers
 
 
 async def test_a_publish_response_includes_tarball_warnings(mara: Person) -> None:
     for name in ("odd", "plain"):  # a first release has its own message
         await mara.publish(packages.tarball(name, "0.1.0", {"lib/a.ex": b""}))
     odd = {f"lib/{name}.ex": b"" for name in ("a", "A", "b", "B", "c", "C", "d", "D")}
-    told = await mara.publish(packages.tarball("odd", "1.0.0", odd))
-    assert told.status == 201
-    assert told.headers["X-Hex-Message"] == (
+    response = await mara.publish(packages.tarball("odd", "1.0.0", odd))
+    assert response.status == 201
+    assert response.headers["X-Hex-Message"] == (
         '"lib/A.ex and lib/a.ex differ only in case; lib/B.ex and lib/b.ex differ only in case; '
         'lib/C.ex and lib/c.ex differ only in case; and 1 more";level=warn'
     )
@@ -164,5 +167,5 @@ async def test_a_publish_response_includes_tarball_warnings(mara: Person) -> Non
 async def test_tarball_warnings_are_omitted_for_old_clients(mara: Person) -> None:
     odd = packages.tarball("odd", "1.0.0", {"lib/a.ex": b"", "lib/A.ex": b""})
     old = {"User-Agent": "Hex/2.2.2 (Elixir/1.18.0) (OTP/27)"}
-    told = await mara.post("/api/publish", data=odd, headers=old)
-    assert (told.status, "X-Hex-Message" in told.headers) == (201, False)
+    response = await mara.post("/api/publish", data=odd, headers=old)
+    assert (response.status, "X-Hex-Message" in response.headers) == (201, False)

@@ -18,7 +18,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
 
 
 @pytest.mark.parametrize(
-    ("method", "path", "said"),
+    ("method", "path", "message"),
     [
         ("POST", "/api/repos/forrest/publish", "There is no organization forrest, or "),
         ("GET", "/api/repos/hexpm:forrest/packages/oak", "There is no organization forrest, or "),
@@ -33,12 +33,12 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     ],
 )
 async def test_a_404_names_the_missing_path_component(
-    acorn: Person, method: str, path: str, said: str
+    acorn: Person, method: str, path: str, message: str
 ) -> None:
     data = package("elm") if method == "POST" else None
-    answer = await acorn.request(method, path, data=data)
-    assert answer.status == 404
-    assert answer.value["message"].startswith(said)
+    response = await acorn.request(method, path, data=data)
+    assert response.status == 404
+    assert response.value["message"].startswith(message)
 
 
 async def test_private_and_missing_resources_have_the_same_404(hub: TestHub, acorn: Person) -> None:

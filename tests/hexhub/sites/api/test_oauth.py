@@ -22,13 +22,13 @@ from tests.hexhub.grants import (
     GLEAM,
     MIX,
     approve,
+    authorize_device,
     bearer,
     device,
-    let_in,
     poll,
     refresh,
 )
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 
 CONFIDENTIAL = "00000000-0000-4000-8000-000000000001"
 APP = "https://app.example/back"
@@ -38,23 +38,23 @@ CHALLENGE = (
 )
 
 
-def refused(answer: Answer, status: int, code: str, description: str) -> None:
-    assert answer.status == status
-    assert answer.value == {"error": code, "error_description": description}
+def refused(response: Response, status: int, code: str, description: str) -> None:
+    assert response.status == status
+    assert response.value == {"error": code, "error_description": description}
 
 
 # Device authorization
 
 
 async def test_device_authorization_returns_codes_and_verification_urls(hub: TestHub) -> None:
-    asked = await device(hub)
-    assert re.fullmatch(r"[A-Za-z0-9_\-]{32}", asked["device_code"])
-    assert re.fullmatch(r"[2-9BCDFGHJKLMNPQRSTVWXYZ]{8}", asked["user_code"])
-    assert asked["verification_uri"] == f"{hub.hub.url}/oauth/device"
-    assert asked["verification_uri_complete"].endswith(
-        f"/oauth/device?user_code={asked['user_code']}"
+    authorization = await device(hub)
+    assert re.fullmatch(r"[A-Za-z0-9_\-]{32}", authorization["device_code"])
+    assert re.fullmatch(r"[2-9BCDFGHJKLMNPQRSTVWXYZ]{8}", authorization["user_code"])
+    assert authorization["verification_uri"] == f"{hub.hub.url}/oauth/device"
+    assert authorization["verification_uri_complete"].endswith(
+        f"/oauth/device?user_code={authorization['user_code']}"
     )
-    assert (asked["expires_in"], asked["interval"]) == (600, 5)
+    assert (authorization["expires_in"], authorization["interval"]) == (600, 5)
 
 
 async def test_device_authorization_accepts_form_and_erlang_bodies(hub: TestHub) -> None:
@@ -123,24 +123,32 @@ async def test_the_name_of_a_device_becomes_one_printable_line(hub: TestHub) -> 
 async def test_polling_returns_pending_until_approval_and_then_tokens(
     hub: TestHub, mara: Person
 ) -> None:
-    asked = await device(hub)
+    authorization = await device(hub)
     refused(
-        await poll(hub, asked["device_code"]), 400, "authorization_pending", "Authorization pending"
+        await poll(hub, authorization["device_code"]),
+        400,
+        "authorization_pending",
+        "Authorization pending",
     )
-    await approve(hub, "mara", asked["user_code"])
-    answer = await poll(hub, asked["device_code"])
-    assert answer.status == 200
-    assert answer.value["token_type"] == "bearer"
-    assert answer.value["expires_in"] == 1800
-    assert answer.value["scope"] == "api:read api:write repository:hexpm"
-    assert answer.value["refresh_token"]
+    await approve(hub, "mara", authorization["user_code"])
+    response = await poll(hub, authorization["device_code"])
+    assert response.status == 200
+    assert response.value["token_type"] == "bearer"
+    assert response.value["expires_in"] == 1800
+    assert response.value["scope"] == "api:read api:write repository:hexpm"
+    assert response.value["refresh_token"]
 
 
 async def test_polling_a_denied_device_code_is_403(hub: TestHub, mara: Person) -> None:
-    asked = await device(hub)
-    await hub.hub.store.transact(device_codes.deny, asked["user_code"], "mara", hub.hub.now())
+    authorization = await device(hub)
+    await hub.hub.store.transact(
+        device_codes.deny, authorization["user_code"], "mara", hub.hub.now()
+    )
     refused(
-        await poll(hub, asked["device_code"]), 403, "access_denied", "Authorization denied by user"
+        await poll(hub, authorization["device_code"]),
+        403,
+        "access_denied",
+        "Authorization denied by user",
     )
 
 
@@ -148,9 +156,9 @@ async def test_a_code_expires_even_when_it_was_approved(hub: TestHub, mara: Pers
     waiting, approved = await device(hub), await device(hub)
     await approve(hub, "mara", approved["user_code"])
     hub.clock.ahead = timedelta(seconds=601)
-    for asked in (waiting, approved):
+    for requested in (waiting, approved):
         refused(
-            await poll(hub, asked["device_code"]),
+            await poll(hub, requested["device_code"]),
             400,
             "expired_token",
             "Device code has expired",
@@ -163,17 +171,22 @@ async def test_an_unknown_or_missing_code_is_an_invalid_grant(hub: TestHub, code
 
 
 async def test_a_code_belongs_to_its_client(hub: TestHub, mara: Person) -> None:
-    asked = await device(hub)
-    refused(await poll(hub, asked["device_code"], GLEAM), 401, "invalid_client", "Invalid client")
+    authorization = await device(hub)
+    refused(
+        await poll(hub, authorization["device_code"], GLEAM),
+        401,
+        "invalid_client",
+        "Invalid client",
+    )
 
 
 async def test_a_second_poll_gives_fresh_tokens_and_ends_the_first(
     hub: TestHub, mara: Person
 ) -> None:
-    asked = await device(hub)
-    await approve(hub, "mara", asked["user_code"])
-    first = (await poll(hub, asked["device_code"])).value
-    second = (await poll(hub, asked["device_code"])).value
+    authorization = await device(hub)
+    await approve(hub, "mara", authorization["user_code"])
+    first = (await poll(hub, authorization["device_code"])).value
+    second = (await poll(hub, authorization["device_code"])).value
     assert (await bearer(hub, "mara", first).get("/api/users/me")).status == 401
     assert (await bearer(hub, "mara", second).get("/api/users/me")).status == 200
 
@@ -184,7 +197,7 @@ async def test_a_second_poll_gives_fresh_tokens_and_ends_the_first(
 async def test_an_access_token_is_limited_to_its_scopes(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     await hub.organization("other", await hub.user("nils"))
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     me = bearer(hub, "mara", tokens)
     assert tokens["scope"] == "api:read api:write repository:hexpm repository:forest"
     assert (await me.get("/api/users/me")).value["username"] == "mara"
@@ -200,11 +213,11 @@ async def test_api_and_repository_scopes_are_enforced_separately(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.organization("forest", mara)
-    me = bearer(hub, "mara", await let_in(hub, "mara", "api:read"))
-    answer = await me.post("/api/keys", {"name": "laptop"})
-    assert (answer.status, answer.value["message"]) == (401, permissions.READS_ONLY)
+    me = bearer(hub, "mara", await authorize_device(hub, "mara", "api:read"))
+    response = await me.post("/api/keys", {"name": "laptop"})
+    assert (response.status, response.value["message"]) == (401, permissions.READS_ONLY)
     assert (await me.get("/repos/forest/names")).status == 404
-    only = bearer(hub, "mara", await let_in(hub, "mara", "repositories"))
+    only = bearer(hub, "mara", await authorize_device(hub, "mara", "repositories"))
     assert (await only.get("/api/users/me")).status == 401
     assert (await only.get("/repos/forest/names")).status == 200
 
@@ -212,7 +225,7 @@ async def test_api_and_repository_scopes_are_enforced_separately(
 async def test_a_token_loses_a_repository_with_the_membership(hub: TestHub, mara: Person) -> None:
     await hub.user("nils")
     await hub.organization("forest", mara, nils="read")
-    nils = bearer(hub, "nils", await let_in(hub, "nils"))
+    nils = bearer(hub, "nils", await authorize_device(hub, "nils"))
     assert (await nils.get("/repos/forest/names")).status == 200
     await hub.hub.store.transact(
         lambda tx: tx.delete(Membership(organization="forest", username="nils", role="read"))
@@ -221,13 +234,13 @@ async def test_a_token_loses_a_repository_with_the_membership(hub: TestHub, mara
 
 
 async def test_an_access_token_ends_after_half_an_hour(hub: TestHub, mara: Person) -> None:
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
     hub.clock.ahead = timedelta(seconds=1790)
     assert (await me.get("/api/users/me")).status == 200
     hub.clock.ahead = timedelta(seconds=1801)
-    answer = await me.get("/api/users/me")
-    assert (answer.status, answer.value["message"]) == (401, "invalid API key")
-    assert "token_expired" not in answer.headers["WWW-Authenticate"]
+    response = await me.get("/api/users/me")
+    assert (response.status, response.value["message"]) == (401, "invalid API key")
+    assert "token_expired" not in response.headers["WWW-Authenticate"]
 
 
 def _unsigned(token: str) -> str:
@@ -238,7 +251,7 @@ def _unsigned(token: str) -> str:
 
 
 async def test_forged_and_foreign_tokens_are_rejected(hub: TestHub, mara: Person) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     now = hub.hub.now()
     with hub.hub.store.view() as view:
         (row,) = view.scan(Token)
@@ -258,9 +271,9 @@ async def test_forged_and_foreign_tokens_are_rejected(hub: TestHub, mara: Person
         tokens["access_token"] + "x" * 5000,
     ]
     for token in forged:
-        answer = await Person(hub, "mara", f"Bearer {token}").get("/api/users/me")
-        assert answer.status == 401, token
-        assert answer.value["message"] == "invalid API key"
+        response = await Person(hub, "mara", f"Bearer {token}").get("/api/users/me")
+        assert response.status == 401, token
+        assert response.value["message"] == "invalid API key"
     # Signed by this hub for this user and row: what the claims say of scopes gives nothing.
     wide = hub.hub.keys.token_key.sign(
         Claims("user:mara", row.jti, ("repository:other",), good.expires_at), now
@@ -270,7 +283,7 @@ async def test_forged_and_foreign_tokens_are_rejected(hub: TestHub, mara: Person
 
 
 async def test_bearer_is_case_sensitive_and_takes_a_key_too(hub: TestHub, mara: Person) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     small = Person(hub, "mara", f"bearer {tokens['access_token']}")
     assert (await small.get("/api/users/me")).status == 401
     assert (
@@ -284,7 +297,7 @@ async def test_bearer_is_case_sensitive_and_takes_a_key_too(hub: TestHub, mara: 
 async def test_a_refresh_issues_new_tokens_and_revokes_the_old_ones(
     hub: TestHub, mara: Person
 ) -> None:
-    old = await let_in(hub, "mara")
+    old = await authorize_device(hub, "mara")
     new = await refresh(hub, old["refresh_token"])
     assert new.status == 200
     assert new.value["refresh_token"] != old["refresh_token"]
@@ -299,14 +312,14 @@ async def test_a_refresh_issues_new_tokens_and_revokes_the_old_ones(
 
 
 async def test_a_refresh_sees_new_memberships(hub: TestHub, mara: Person) -> None:
-    old = await let_in(hub, "mara")
+    old = await authorize_device(hub, "mara")
     await hub.organization("forest", mara)
     new = await refresh(hub, old["refresh_token"])
     assert new.value["scope"] == "api:read api:write repository:hexpm repository:forest"
 
 
 async def test_refreshing_does_not_extend_the_thirty_days(hub: TestHub, mara: Person) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     hub.clock.ahead = timedelta(days=29)
     tokens = (await refresh(hub, tokens["refresh_token"])).value
     hub.clock.ahead = timedelta(days=30, seconds=1)
@@ -319,11 +332,11 @@ async def test_refreshing_does_not_extend_the_thirty_days(hub: TestHub, mara: Pe
 
 
 async def test_other_refresh_tokens_are_refused_with_400(hub: TestHub, mara: Person) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     refused(await refresh(hub, None), 400, "invalid_grant", "Missing refresh token")
     refused(await refresh(hub, {"a": 1}), 400, "invalid_grant", "Missing refresh token")
-    for wrong in ("x", tokens["access_token"], tokens["refresh_token"][:-5]):
-        refused(await refresh(hub, wrong), 400, "invalid_grant", "Invalid refresh token")
+    for invalid in ("x", tokens["access_token"], tokens["refresh_token"][:-5]):
+        refused(await refresh(hub, invalid), 400, "invalid_grant", "Invalid refresh token")
     refused(
         await refresh(hub, tokens["refresh_token"], GLEAM),
         400,
@@ -338,7 +351,7 @@ async def test_other_refresh_tokens_are_refused_with_400(hub: TestHub, mara: Per
 # Client credentials
 
 
-async def _exchange(hub: TestHub, secret: object, scope: object) -> Answer:
+async def _exchange(hub: TestHub, secret: object, scope: object) -> Response:
     return await hub.nobody.post(
         "/api/oauth/token",
         {
@@ -352,7 +365,7 @@ async def _exchange(hub: TestHub, secret: object, scope: object) -> Answer:
 
 
 @pytest.mark.parametrize(
-    ("permissions", "asked", "given"),
+    ("permissions", "requested", "given"),
     [
         (("api",), "api", "api"),
         (("api",), "api:read api:write", "api:read api:write"),
@@ -373,18 +386,18 @@ async def _exchange(hub: TestHub, secret: object, scope: object) -> Answer:
     ],
 )
 async def test_a_key_exchange_grants_only_scopes_within_its_permissions(
-    hub: TestHub, mara: Person, permissions: tuple[str, ...], asked: str, given: str | None
+    hub: TestHub, mara: Person, permissions: tuple[str, ...], requested: str, given: str | None
 ) -> None:
     await hub.organization("forest", mara)
     await hub.organization("other", await hub.user("nils"))
     key = await hub.key("mara", *permissions)
-    answer = await _exchange(hub, key.authorization, asked)
+    response = await _exchange(hub, key.authorization, requested)
     if given is None:
-        refused(answer, 400, "invalid_scope", "Requested scopes exceed API key permissions")
+        refused(response, 400, "invalid_scope", "Requested scopes exceed API key permissions")
     else:
-        assert answer.status == 200
-        assert answer.value["scope"] == given
-        assert "refresh_token" not in answer.value
+        assert response.status == 200
+        assert response.value["scope"] == given
+        assert "refresh_token" not in response.value
 
 
 async def test_a_key_of_an_organization_opens_only_its_own_repository(
@@ -393,9 +406,9 @@ async def test_a_key_of_an_organization_opens_only_its_own_repository(
     await hub.organization("forest", mara)
     await hub.organization("other", mara)
     key = await hub.key("forest", "repository:forest", organization=True)
-    answer = await _exchange(hub, key.authorization, "repositories")
-    assert answer.value["scope"] == "repository:forest"
-    forest = Person(hub, "forest", f"Bearer {answer.value['access_token']}")
+    response = await _exchange(hub, key.authorization, "repositories")
+    assert response.value["scope"] == "repository:forest"
+    forest = Person(hub, "forest", f"Bearer {response.value['access_token']}")
     assert (await forest.get("/repos/forest/names")).status == 200
     assert (await forest.get("/repos/other/names")).status == 404
 
@@ -425,7 +438,7 @@ async def test_an_exchanged_token_ends_with_its_key(hub: TestHub, mara: Person) 
 
 
 async def test_key_exchanges_do_not_evict_sessions(hub: TestHub, mara: Person) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     for _ in range(8):
         await _exchange(hub, mara.authorization, "api")
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 200
@@ -434,7 +447,7 @@ async def test_key_exchanges_do_not_evict_sessions(hub: TestHub, mara: Person) -
 # Authorization code
 
 
-async def _code(hub: TestHub, **fields: object) -> Answer:
+async def _code(hub: TestHub, **fields: object) -> Response:
     return await hub.nobody.post(
         "/api/oauth/token",
         {
@@ -475,9 +488,9 @@ async def application(hub: TestHub, mara: Person) -> None:
 
 @pytest.mark.usefixtures("application")
 async def test_a_code_is_redeemed_once(hub: TestHub) -> None:
-    answer = await _code(hub)
-    assert answer.status == 200
-    assert (await bearer(hub, "mara", answer.value).get("/api/users/me")).status == 200
+    response = await _code(hub)
+    assert response.status == 200
+    assert (await bearer(hub, "mara", response.value).get("/api/users/me")).status == 200
     refused(await _code(hub), 400, "invalid_grant", "Authorization code expired or already used")
 
 
@@ -518,16 +531,18 @@ async def test_a_code_expires(hub: TestHub) -> None:
 
 @pytest.mark.parametrize("grant", [None, "password", 5, ["refresh_token"], {"a": "b"}])
 async def test_an_unknown_grant_is_unsupported(hub: TestHub, grant: object) -> None:
-    answer = await hub.nobody.post("/api/oauth/token", {"grant_type": grant, "client_id": MIX})
-    assert (answer.status, answer.value["error"]) == (400, "unsupported_grant_type")
+    response = await hub.nobody.post("/api/oauth/token", {"grant_type": grant, "client_id": MIX})
+    assert (response.status, response.value["error"]) == (400, "unsupported_grant_type")
 
 
 @pytest.mark.parametrize("which", ["access_token", "refresh_token"])
 async def test_revoking_either_token_revokes_both(hub: TestHub, mara: Person, which: str) -> None:
-    tokens = await let_in(hub, "mara")
-    answer = await hub.nobody.post("/api/oauth/revoke", {"token": tokens[which], "client_id": MIX})
-    assert (answer.status, answer.body) == (200, b"")
-    assert "Content-Type" not in answer.headers
+    tokens = await authorize_device(hub, "mara")
+    response = await hub.nobody.post(
+        "/api/oauth/revoke", {"token": tokens[which], "client_id": MIX}
+    )
+    assert (response.status, response.body) == (200, b"")
+    assert "Content-Type" not in response.headers
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 401
     assert (await refresh(hub, tokens["refresh_token"])).value["error"] == "invalid_grant"
     with hub.hub.store.view() as view:
@@ -537,7 +552,7 @@ async def test_revoking_either_token_revokes_both(hub: TestHub, mara: Person, wh
 async def test_an_invalid_revocation_returns_200_and_revokes_nothing(
     hub: TestHub, mara: Person
 ) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     for fields in (
         {"token": tokens["access_token"], "client_id": GLEAM},
         {"token": "nonsense", "client_id": MIX},
@@ -550,11 +565,11 @@ async def test_an_invalid_revocation_returns_200_and_revokes_nothing(
 
 
 async def test_revoking_by_hash_ends_the_session(hub: TestHub, mara: Person) -> None:
-    tokens, other = await let_in(hub, "mara"), await let_in(hub, "mara")
+    tokens, other = await authorize_device(hub, "mara"), await authorize_device(hub, "mara")
     digest = hashlib.sha256(tokens["refresh_token"].encode()).hexdigest()
     for token_hash in ("0" * 64, "nonsense", None, 5):
-        answer = await hub.nobody.post("/api/oauth/revoke_by_hash", {"token_hash": token_hash})
-        assert (answer.status, answer.body) == (200, b"")
+        response = await hub.nobody.post("/api/oauth/revoke_by_hash", {"token_hash": token_hash})
+        assert (response.status, response.body) == (200, b"")
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 200
     await hub.nobody.post("/api/oauth/revoke_by_hash", {"token_hash": digest.upper()})
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 401
@@ -567,12 +582,12 @@ async def test_revoking_by_hash_ends_the_session(hub: TestHub, mara: Person) -> 
 async def test_a_sixth_session_evicts_the_least_recently_used(hub: TestHub, mara: Person) -> None:
     all_tokens = []
     for _ in range(5):
-        all_tokens.append(await let_in(hub, "mara"))
+        all_tokens.append(await authorize_device(hub, "mara"))
         hub.clock.ahead += timedelta(seconds=1)
     hub.clock.ahead += timedelta(minutes=6)
     assert (await bearer(hub, "mara", all_tokens[0]).get("/api/users/me")).status == 200
     await hub.hub.counters.flush()
-    await let_in(hub, "mara")
+    await authorize_device(hub, "mara")
     statuses = [
         (await bearer(hub, "mara", tokens).get("/api/users/me")).status for tokens in all_tokens
     ]
@@ -582,7 +597,7 @@ async def test_a_sixth_session_evicts_the_least_recently_used(hub: TestHub, mara
 async def test_a_disabled_user_loses_every_session_token_and_code(
     hub: TestHub, mara: Person
 ) -> None:
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     approved = await device(hub)
     await approve(hub, "mara", approved["user_code"])
     exchanged = (await _exchange(hub, mara.authorization, "api")).value
@@ -633,28 +648,28 @@ FIELDS = (
 )
 async def test_wrong_types_in_every_field_are_an_oauth_error(hub: TestHub, grant: str) -> None:
     for field in FIELDS:
-        for wrong in WRONG:
-            fields = {"grant_type": grant, "client_id": MIX} | {field: wrong}
-            answer = await hub.nobody.post("/api/oauth/token", fields)
-            assert 400 <= answer.status < 500, (field, wrong)
-            assert set(answer.value) == {"error", "error_description"}
+        for invalid in WRONG:
+            fields = {"grant_type": grant, "client_id": MIX} | {field: invalid}
+            response = await hub.nobody.post("/api/oauth/token", fields)
+            assert 400 <= response.status < 500, (field, invalid)
+            assert set(response.value) == {"error", "error_description"}
     assert hub.faults == []
 
 
 async def test_wrong_types_in_a_device_authorization_are_an_oauth_error(hub: TestHub) -> None:
     for field in ("client_id", "scope"):
-        for wrong in WRONG:
-            answer = await hub.nobody.post(
-                "/api/oauth/device_authorization", {"client_id": MIX} | {field: wrong}
+        for invalid in WRONG:
+            response = await hub.nobody.post(
+                "/api/oauth/device_authorization", {"client_id": MIX} | {field: invalid}
             )
-            assert answer.status in (200, 400, 401), (field, wrong)
-            if answer.status != 200:
-                assert set(answer.value) == {"error", "error_description"}
+            assert response.status in (200, 400, 401), (field, invalid)
+            if response.status != 200:
+                assert set(response.value) == {"error", "error_description"}
             else:
-                assert (field, wrong) in {("scope", None), ("scope", "")}
-    for wrong in WRONG:
-        answer = await hub.nobody.post(
-            "/api/oauth/device_authorization", {"client_id": MIX, "name": wrong}
+                assert (field, invalid) in {("scope", None), ("scope", "")}
+    for invalid in WRONG:
+        response = await hub.nobody.post(
+            "/api/oauth/device_authorization", {"client_id": MIX, "name": invalid}
         )
-        assert answer.status == 200
+        assert response.status == 200
     assert hub.faults == []

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
 from tests.hexhub.grants import DEVICE, GLEAM, MIX
-from tests.hexhub.hubs import Answer, TestHub
+from tests.hexhub.hubs import Response, TestHub
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -44,7 +44,7 @@ PATIENT = settings(
 )
 
 
-async def _post(hub: TestHub, path: str, fields: dict[str, Any], erlang: bool) -> Answer:
+async def _post(hub: TestHub, path: str, fields: dict[str, Any], erlang: bool) -> Response:
     if erlang:
         return await hub.nobody.post(path, erlang=fields)
     return await hub.nobody.post(path, fields)
@@ -55,9 +55,9 @@ async def _post(hub: TestHub, path: str, fields: dict[str, Any], erlang: bool) -
 async def test_arbitrary_token_requests_get_an_oauth_error(
     module_hub: TestHub, fields: dict[str, Any], erlang: bool
 ) -> None:
-    answer = await _post(module_hub, "/api/oauth/token", fields, erlang)
-    assert answer.status in (400, 401)
-    assert set(answer.value) == {"error", "error_description"}
+    response = await _post(module_hub, "/api/oauth/token", fields, erlang)
+    assert response.status in (400, 401)
+    assert set(response.value) == {"error", "error_description"}
 
 
 @PATIENT
@@ -65,12 +65,12 @@ async def test_arbitrary_token_requests_get_an_oauth_error(
 async def test_arbitrary_device_requests_get_a_code_or_an_oauth_error(
     module_hub: TestHub, fields: dict[str, Any], erlang: bool
 ) -> None:
-    answer = await _post(module_hub, "/api/oauth/device_authorization", fields, erlang)
-    if answer.status == 200:
-        assert len(answer.value["user_code"]) == 8
+    response = await _post(module_hub, "/api/oauth/device_authorization", fields, erlang)
+    if response.status == 200:
+        assert len(response.value["user_code"]) == 8
     else:
-        assert answer.status in (400, 401)
-        assert set(answer.value) == {"error", "error_description"}
+        assert response.status in (400, 401)
+        assert set(response.value) == {"error", "error_description"}
 
 
 @PATIENT
@@ -78,8 +78,8 @@ async def test_arbitrary_device_requests_get_a_code_or_an_oauth_error(
 async def test_arbitrary_revocations_get_an_empty_200(
     module_hub: TestHub, fields: dict[str, Any], path: str
 ) -> None:
-    answer = await module_hub.nobody.post(f"/api/oauth/{path}", fields)
-    assert (answer.status, answer.body) == (200, b"")
+    response = await module_hub.nobody.post(f"/api/oauth/{path}", fields)
+    assert (response.status, response.body) == (200, b"")
 
 
 @PATIENT
@@ -88,8 +88,8 @@ async def test_a_malformed_token_is_reported_as_an_invalid_key(
     module_hub: TestHub, token: str
 ) -> None:
     for scheme in ("Bearer ", ""):
-        answer = await module_hub.nobody.get(
+        response = await module_hub.nobody.get(
             "/api/users/me", Authorization=f"{scheme}{token}.{token}.{token}"
         )
-        assert answer.status == 401
-        assert answer.value["message"] == "invalid API key"
+        assert response.status == 401
+        assert response.value["message"] == "invalid API key"

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.hexhub import hubs
-from tests.hexhub.grants import bearer, code, let_in, second_factor
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.grants import authorize_device, bearer, code, second_factor
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import docs, package
 
 PASSWORD = "a good password"
@@ -18,7 +18,7 @@ REQUIRED = 'Bearer realm="hex", error="totp_required"'
 INVALID = 'Bearer realm="hex", error="invalid_totp"'
 
 
-async def _make(person: Person, otp: str | None = None) -> Answer:
+async def _create_key(person: Person, otp: str | None = None) -> Response:
     headers = {} if otp is None else {"x-hex-otp": otp}
     return await person.post("/api/keys", {"name": "laptop"}, headers=headers)
 
@@ -26,33 +26,34 @@ async def _make(person: Person, otp: str | None = None) -> Answer:
 async def test_a_write_by_a_token_needs_two_factor_on_the_account(
     hub: TestHub, mara: Person
 ) -> None:
-    answer = await _make(bearer(hub, "mara", await let_in(hub, "mara")))
-    assert answer.status == 403
+    response = await _create_key(bearer(hub, "mara", await authorize_device(hub, "mara")))
+    assert response.status == 403
     assert (
-        answer.value["message"] == "Two-factor authentication must be enabled for API write access"
+        response.value["message"]
+        == "Two-factor authentication must be enabled for API write access"
     )
 
 
 async def test_a_write_with_a_token_requires_an_otp(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
-    missing = await _make(me)
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
+    missing = await _create_key(me)
     assert missing.status == 401
     assert missing.headers["WWW-Authenticate"] == REQUIRED
     assert missing.value["message"] == (
         "Two-factor authentication required. Include X-Hex-OTP header with your TOTP code."
     )
-    wrong = await _make(me, "000000")
-    assert wrong.status == 401
-    assert wrong.headers["WWW-Authenticate"] == INVALID
-    assert wrong.value["message"] == "Invalid two-factor authentication code"
-    assert (await _make(me, code(hub, secret))).status == 201
+    rejected = await _create_key(me, "000000")
+    assert rejected.status == 401
+    assert rejected.headers["WWW-Authenticate"] == INVALID
+    assert rejected.value["message"] == "Invalid two-factor authentication code"
+    assert (await _create_key(me, code(hub, secret))).status == 201
     assert (await me.get("/api/users/me")).status == 200
 
 
 async def test_one_otp_covers_a_release_its_docs_and_a_transfer(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
     await hub.organization("forest", mara)
     headers = {"x-hex-otp": code(hub, secret)}
     statuses = [
@@ -79,23 +80,23 @@ async def test_one_otp_covers_a_release_its_docs_and_a_transfer(hub: TestHub, ma
 
 async def test_the_publish_endpoint_requires_an_otp(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
     tarball = package("acorn", "1.0.0")
     assert (await me.publish(tarball)).headers["WWW-Authenticate"] == REQUIRED
-    answer = await me.post("/api/publish", data=tarball, headers={"x-hex-otp": code(hub, secret)})
-    assert answer.status == 201
+    response = await me.post("/api/publish", data=tarball, headers={"x-hex-otp": code(hub, secret)})
+    assert response.status == 201
 
 
 async def test_the_otp_challenge_precedes_the_upload(hub: TestHub, mara: Person) -> None:
     """With `Expect` the challenge comes before anything is uploaded."""
     await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
-    answer = await me.post(
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
+    response = await me.post(
         "/api/packages/acorn/releases",
         data=package("acorn", "1.0.0"),
         headers={"Expect": "100-continue"},
     )
-    assert answer.status == 401
+    assert response.status == 401
 
 
 @pytest.mark.parametrize(("steps", "status"), [(-2, 401), (-1, 201), (0, 201), (3, 201), (5, 401)])
@@ -103,31 +104,31 @@ async def test_an_otp_is_valid_from_one_step_back_to_three_ahead(
     hub: TestHub, mara: Person, steps: int, status: int
 ) -> None:
     secret = await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
-    assert (await _make(me, code(hub, secret, steps))).status == status
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
+    assert (await _create_key(me, code(hub, secret, steps))).status == status
 
 
 @pytest.mark.parametrize(
-    "wrong", ["", "1", "12345", "1234567", "abcdef", "１２３４５６", "0" * 5000]
+    "invalid", ["", "1", "12345", "1234567", "abcdef", "１２３４５６", "0" * 5000]
 )
-async def test_a_malformed_otp_is_invalid(hub: TestHub, mara: Person, wrong: str) -> None:
+async def test_a_malformed_otp_is_invalid(hub: TestHub, mara: Person, invalid: str) -> None:
     await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
-    assert (await _make(me, wrong)).headers["WWW-Authenticate"] == INVALID
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
+    assert (await _create_key(me, invalid)).headers["WWW-Authenticate"] == INVALID
 
 
 async def test_otp_guesses_are_limited_to_five(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
-    me = bearer(hub, "mara", await let_in(hub, "mara"))
-    assert [(await _make(me, "000000")).status for _ in range(5)] == [401] * 5
-    answer = await _make(me, code(hub, secret))
-    assert answer.status == 429
-    assert answer.value["message"] == (
+    me = bearer(hub, "mara", await authorize_device(hub, "mara"))
+    assert [(await _create_key(me, "000000")).status for _ in range(5)] == [401] * 5
+    response = await _create_key(me, code(hub, secret))
+    assert response.status == 429
+    assert response.value["message"] == (
         "Too many failed two-factor authentication attempts. Please try again later."
     )
     assert (await me.get("/api/users/me")).status == 200
     hub.clock.ahead = timedelta(minutes=10, seconds=1)
-    assert (await _make(me, code(hub, secret))).status == 201
+    assert (await _create_key(me, code(hub, secret))).status == 201
 
 
 async def test_otp_guesses_are_limited_to_twenty_per_ip_address(hub: TestHub, mara: Person) -> None:
@@ -136,16 +137,16 @@ async def test_otp_guesses_are_limited_to_twenty_per_ip_address(hub: TestHub, ma
         if name != "mara":
             await hub.user(name)
         secret = await second_factor(hub, name)
-        people.append((bearer(hub, name, await let_in(hub, name)), secret))
+        people.append((bearer(hub, name, await authorize_device(hub, name)), secret))
     for person, _ in people[:4]:
-        assert [(await _make(person, "000000")).status for _ in range(5)] == [401] * 5
+        assert [(await _create_key(person, "000000")).status for _ in range(5)] == [401] * 5
     person, secret = people[4]
-    assert (await _make(person, code(hub, secret))).status == 429
+    assert (await _create_key(person, code(hub, secret))).status == 429
 
 
 async def test_api_keys_never_require_an_otp(hub: TestHub, mara: Person) -> None:
     await second_factor(hub, "mara")
-    assert (await _make(mara)).status == 201
+    assert (await _create_key(mara)).status == 201
 
 
 # Basic
@@ -154,24 +155,24 @@ async def test_api_keys_never_require_an_otp(hub: TestHub, mara: Person) -> None
 async def test_basic_authentication_requires_an_otp_after_enrollment(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     basic = hub.basic("mara", PASSWORD)
-    assert (await _make(basic)).status == 201
+    assert (await _create_key(basic)).status == 201
     secret = await second_factor(hub, "mara")
     for otp in (None, "000000"):
-        answer = await _make(basic, otp)
-        assert answer.status == 401
-        assert answer.headers["WWW-Authenticate"] == 'Bearer realm="hex"'
-        assert answer.value["message"] == (
+        response = await _create_key(basic, otp)
+        assert response.status == 401
+        assert response.headers["WWW-Authenticate"] == 'Bearer realm="hex"'
+        assert response.value["message"] == (
             "Two-factor authentication is on for this account. Use an API key or mix hex.user auth."
         )
-    assert (await _make(basic, code(hub, secret))).status == 201
+    assert (await _create_key(basic, code(hub, secret))).status == 201
 
 
 async def test_a_wrong_password_does_not_reveal_two_factor_enrollment(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     await second_factor(hub, "mara")
-    answer = await _make(hub.basic("mara", "wrong"))
-    assert answer.value["message"] == "invalid username and password combination"
-    assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
+    response = await _create_key(hub.basic("mara", "wrong"))
+    assert response.value["message"] == "invalid username and password combination"
+    assert response.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
 async def test_otp_guesses_with_basic_authentication_are_limited(hub: TestHub) -> None:
@@ -179,15 +180,15 @@ async def test_otp_guesses_with_basic_authentication_are_limited(hub: TestHub) -
     secret = await second_factor(hub, "mara")
     basic = hub.basic("mara", PASSWORD)
     for _ in range(5):
-        assert (await _make(basic, "000000")).status == 401
-    assert (await _make(basic, code(hub, secret))).status == 429
+        assert (await _create_key(basic, "000000")).status == 401
+    assert (await _create_key(basic, code(hub, secret))).status == 429
 
 
 async def test_malformed_basic_credentials_are_401(hub: TestHub) -> None:
     for raw in (b"\xff\xfe:\xff", b"mara", b":", b"a\0b:c"):
         encoded = base64.b64encode(raw).decode()
-        answer = await Person(hub, None, f"Basic {encoded}").get("/api/users/me")
-        assert answer.status == 401
+        response = await Person(hub, None, f"Basic {encoded}").get("/api/users/me")
+        assert response.status == 401
     assert hub.faults == []
 
 
@@ -208,5 +209,5 @@ async def test_required_two_factor_blocks_publishing_by_unenrolled_users(tmp_pat
         assert (await mara.publish(package("acorn", "1.0.0"))).status == 201
         await hub.organization("forest", mara)
         forest = await hub.key("forest", "api", organization=True)
-        answer = await forest.publish(package("oak", "1.0.0"), repository="forest")
-        assert answer.status == 201, "an organization has no second factor"
+        response = await forest.publish(package("oak", "1.0.0"), repository="forest")
+        assert response.status == 201, "an organization has no second factor"

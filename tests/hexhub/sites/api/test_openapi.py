@@ -34,15 +34,15 @@ def test_every_route_is_described_and_every_description_is_a_route() -> None:
         if route.pattern == "/api" or route.pattern.startswith("/api/")
         if not route.allow.operator  # these have their own document
     } - of_test_mode
-    told = {
+    reported = {
         (method.upper(), ("/api" + path).rstrip("/"))
         for path, operations in described()["paths"].items()
         for method in operations
         if method in METHODS
     }
 
-    assert served - told == set(), "not described"
-    assert told - served == set(), "described, but not there"
+    assert served - reported == set(), "not described"
+    assert reported - served == set(), "described, but not there"
 
 
 def test_every_openapi_reference_resolves() -> None:
@@ -63,11 +63,11 @@ def test_every_openapi_reference_resolves() -> None:
 
 
 async def test_the_openapi_document_is_public(hub: TestHub) -> None:
-    answer = await hub.nobody.get("/api/openapi.yaml", Accept="text/html")
+    response = await hub.nobody.get("/api/openapi.yaml", Accept="text/html")
 
-    assert answer.status == 200
-    assert answer.headers["Content-Type"] == "application/yaml; charset=utf-8"
-    assert yaml.safe_load(answer.body)["openapi"] == "3.1.0"
+    assert response.status == 200
+    assert response.headers["Content-Type"] == "application/yaml; charset=utf-8"
+    assert yaml.safe_load(response.body)["openapi"] == "3.1.0"
 
 
 def test_the_committed_openapi_file_is_current() -> None:

@@ -43,18 +43,18 @@ def hub(node: Node) -> TestHub:
     return node.hub
 
 
-async def _made(maker: Person, name: str, **more: object) -> Person:
+async def _create_key(maker: Person, name: str, **more: object) -> Person:
     """A key of forest that this person makes."""
-    answer = await maker.post("/api/orgs/forest/keys", {"name": name, **more})
-    assert answer.status == 201, answer.value
-    return Person(maker.hub, "forest", answer.value["secret"])
+    response = await maker.post("/api/orgs/forest/keys", {"name": name, **more})
+    assert response.status == 201, response.value
+    return Person(maker.hub, "forest", response.value["secret"])
 
 
 async def test_a_write_member_can_create_only_repository_keys(hub: TestHub) -> None:
     vera = await hub.key("vera", "api")
-    fetching = await _made(vera, "ci", permissions=FETCHING)
+    fetching = await _create_key(vera, "ci", permissions=FETCHING)
     assert (await fetching.get("/repos/forest/packages/oak")).status == 200
-    await _made(vera, "oak", permissions=[{"domain": "package", "resource": "forest/oak"}])
+    await _create_key(vera, "oak", permissions=[{"domain": "package", "resource": "forest/oak"}])
     for beyond in (
         None,
         [{"domain": "api", "resource": "read"}],
@@ -69,7 +69,7 @@ async def test_a_write_member_can_create_only_repository_keys(hub: TestHub) -> N
 async def test_a_personal_key_cannot_revoke_a_privileged_key_with_the_same_name(
     hub: TestHub,
 ) -> None:
-    privileged = await _made(await hub.key("mara", "api"), "deploy")
+    privileged = await _create_key(await hub.key("mara", "api"), "deploy")
     created = await (await hub.key("vera", "api")).post("/api/keys", {"name": "deploy"})
     vera = Person(hub, "vera", created.value["secret"])
     assert (await vera.delete("/api/orgs/forest/keys/deploy")).status == 404
@@ -78,7 +78,7 @@ async def test_a_personal_key_cannot_revoke_a_privileged_key_with_the_same_name(
 
 async def test_a_permission_for_a_deleted_package_can_be_removed(hub: TestHub) -> None:
     mara, oak = await hub.key("mara", "api"), {"domain": "package", "resource": "forest/oak"}
-    await _made(mara, "ci", permissions=[*FETCHING, oak])
+    await _create_key(mara, "ci", permissions=[*FETCHING, oak])
     assert (await mara.delete("/api/repos/forest/packages/oak/releases/1.0.0")).status == 204
     await hub.hub.store.transact(keys.withdraw, OPERATOR, "org:forest", "ci", oak, hub.hub.now())
     assert (await mara.get("/api/orgs/forest/keys/ci")).value["permissions"] == FETCHING
@@ -86,7 +86,7 @@ async def test_a_permission_for_a_deleted_package_can_be_removed(hub: TestHub) -
 
 async def test_an_organization_api_key_can_publish_but_not_administer(hub: TestHub) -> None:
     mara = await hub.key("mara", "api")
-    key = await _made(mara, "ci")
+    key = await _create_key(mara, "ci")
     oak = "/api/repos/forest/packages/oak"
     publish = "/api/repos/forest/publish?replace=true"
     assert (await key.post(publish, data=package("oak", "1.1.0"))).status == 201
@@ -96,7 +96,7 @@ async def test_an_organization_api_key_can_publish_but_not_administer(hub: TestH
     assert retired.status == 204
     assert (await key.delete(f"{oak}/releases/1.1.0")).status == 204
 
-    asked = [
+    requested = [
         ("POST", "/api/orgs/forest/members/vera", {"role": "admin"}),
         ("DELETE", "/api/orgs/forest/members/mara", None),
         ("POST", "/api/orgs/forest", {"seats": 9}),
@@ -105,9 +105,11 @@ async def test_an_organization_api_key_can_publish_but_not_administer(hub: TestH
         ("DELETE", "/api/orgs/forest/keys", None),
         ("PUT", f"{oak}/owners/vera", {"level": "full"}),
     ]
-    for method, path, value in asked:
-        answer = await key.request(method, path, json=value)
-        assert (answer.status, "hexhub key grant" in answer.value["message"]) == (403, True), path
+    for method, path, value in requested:
+        response = await key.request(method, path, json=value)
+        assert (response.status, "hexhub key grant" in response.value["message"]) == (403, True), (
+            path
+        )
     assert (await key.delete("/api/orgs/forest/keys/ci")).status == 200, "it may end itself"
 
 
@@ -115,7 +117,7 @@ async def test_changing_public_owners_requires_the_organization_permission(
     hub: TestHub,
 ) -> None:
     mara = await hub.key("mara", "api")
-    key = await _made(mara, "ci")
+    key = await _create_key(mara, "ci")
     assert (await key.publish(package("acorn"))).status == 201
     refused = await key.put("/api/packages/acorn/owners/vera", {"level": "full"})
     assert refused.status == 403
@@ -126,7 +128,7 @@ async def test_changing_public_owners_requires_the_organization_permission(
 
 async def test_the_organization_permission_is_granted_and_withdrawn(node: Node) -> None:
     hub, role = node.hub, "/api/orgs/forest/members/vera"
-    key = await _made(await hub.key("mara", "api"), "ci")
+    key = await _create_key(await hub.key("mara", "api"), "ci")
     granted = await node("key", "grant", "ci", "--org", "forest", "organization")
     assert (granted.code, granted.out) == (0, "Permissions of ci: api organization:forest\n")
     assert (await key.post(role, {"role": "read"})).status == 200
@@ -139,9 +141,9 @@ async def test_the_organization_permission_is_granted_and_withdrawn(node: Node) 
     assert (await token.post(role, {"role": "admin"})).status == 401
     with hub.hub.store.view() as view:
         actions = [row.action for row in view.find(AuditRecord, "organization", "forest")]
-        told = [mail.template for mail in view.scan(Mail)]
+        emails = [mail.template for mail in view.scan(Mail)]
     assert actions.count("key.grant") == actions.count("key.withdraw") == 1
-    assert "key_granted" in told
+    assert "key_granted" in emails
 
 
 async def test_the_organization_permission_cannot_publish_or_fetch(hub: TestHub) -> None:
@@ -159,8 +161,8 @@ async def test_the_organization_permission_cannot_publish_or_fetch(hub: TestHub)
 async def test_removing_a_member_reports_the_keys_that_they_created(node: Node) -> None:
     hub = node.hub
     mara, vera = await hub.key("mara", "api"), await hub.key("vera", "api")
-    await _made(vera, "vera's ci", permissions=FETCHING)
-    await _made(mara, "other", permissions=FETCHING)
+    await _create_key(vera, "vera's ci", permissions=FETCHING)
+    await _create_key(mara, "other", permissions=FETCHING)
     gone = await node("org", "member", "remove", "forest", "vera")
     assert gone.out.splitlines()[1:] == [
         """  hexhub key revoke 'vera'"'"'s ci' --org forest""",
@@ -180,12 +182,12 @@ async def test_backfill_records_key_creators_and_reports_lost_admin_access(
 ) -> None:
     hub = node.hub
     mara, vera = await hub.key("mara", "api"), await hub.key("vera", "api")
-    await _made(vera, "fetches", permissions=FETCHING)
-    await _made(mara, "publishes")
-    chief = await _made(mara, "my chief", permissions=[{"domain": "api"}, *FETCHING])
+    await _create_key(vera, "fetches", permissions=FETCHING)
+    await _create_key(mara, "publishes")
+    chief = await _create_key(mara, "my chief", permissions=[{"domain": "api"}, *FETCHING])
     await node("key", "grant", "my chief", "--org", "forest", "organization")
     assert (await chief.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200
-    await _made(chief, "by chief", permissions=FETCHING)
+    await _create_key(chief, "by chief", permissions=FETCHING)
     await hub.hub.store.transact(_as_in_the_first_release)
 
     now = hub.hub.now
@@ -216,13 +218,13 @@ async def test_backfill_records_key_creators_and_reports_lost_admin_access(
 async def test_backfill_reports_keys_that_may_have_administered_through_a_token(node: Node) -> None:
     hub = node.hub
     mara = await hub.key("mara", "api")
-    await _made(mara, "fetches", permissions=FETCHING)
-    await _made(mara, "publishes")
-    chief = await _made(mara, "chief")
+    await _create_key(mara, "fetches", permissions=FETCHING)
+    await _create_key(mara, "publishes")
+    chief = await _create_key(mara, "chief")
     await node("key", "grant", "chief", "--org", "forest", "organization")
     token = bearer(hub, "forest", await exchange(hub, chief))
     assert (await token.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200
-    await _made(mara, "newer")
+    await _create_key(mara, "newer")
     await hub.hub.store.transact(_as_in_the_first_release)
 
     less = await key_backfill.backfill_history(hub.hub.store, hub.hub.now)

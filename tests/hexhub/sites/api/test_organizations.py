@@ -120,10 +120,10 @@ async def test_an_invalid_new_member_is_422(
     await hub.user("vera")
     await hub.organization("coast", mara)
 
-    answer = await mara.post("/api/orgs/forest/members", body)
+    response = await mara.post("/api/orgs/forest/members", body)
 
-    assert answer.status == 422
-    assert answer.errors == errors
+    assert response.status == 422
+    assert response.errors == errors
 
 
 async def test_the_seat_limit_restricts_new_members(
@@ -131,9 +131,9 @@ async def test_the_seat_limit_restricts_new_members(
 ) -> None:
     await hub.user("vera")
     for seats in (1, "1", "two", None, True, 1.5, [3]):
-        answer = await mara.post("/api/orgs/forest", {"seats": seats})
-        assert answer.status == 422, seats
-        assert answer.errors == "number of seats cannot be less than number of members"
+        response = await mara.post("/api/orgs/forest", {"seats": seats})
+        assert response.status == 422, seats
+        assert response.errors == "number of seats cannot be less than number of members"
 
     assert (await mara.post("/api/orgs/forest", {"seats": "2"})).value["seats"] == 2
     full = await mara.post("/api/orgs/forest/members", {"name": "vera", "role": "read"})

@@ -16,7 +16,7 @@ LAST_FULL = "cannot demote the last full owner of a package"
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module", autouse=True)
-async def people(hub: TestHub, mara: Person) -> dict[str, Person]:
+async def other_users(hub: TestHub, mara: Person) -> dict[str, Person]:
     """Others, and an organization of mara's with a member."""
     found = {name: await hub.user(name) for name in ("otto", "tina", "vera")}
     await hub.organization("forest", mara, tina="write")
@@ -49,8 +49,8 @@ async def test_an_owner_is_added_with_a_level(
     mara: Person, name: str, body: dict[str, object] | None, level: str
 ) -> None:
     await mara.publish(package(name))
-    answer = await mara.put(_path(name, "otto"), body)
-    assert (answer.status, answer.body) == (204, b"")
+    response = await mara.put(_path(name, "otto"), body)
+    assert (response.status, response.body) == (204, b"")
     assert await _owners(mara, name) == {"mara": "full", "otto": level}
 
 
@@ -64,27 +64,27 @@ async def test_an_omitted_owner_level_is_unchanged(mara: Person, name: str) -> N
 
 
 async def test_a_maintainer_may_do_all_but_change_owners(
-    mara: Person, people: dict[str, Person], name: str
+    mara: Person, other_users: dict[str, Person], name: str
 ) -> None:
-    otto = people["otto"]
+    otto = other_users["otto"]
     await mara.publish(package(name))
     await mara.put(_path(name, "otto"), {"level": "maintainer"})
     assert (await otto.publish(package(name, "1.1.0"))).status == 201
-    for answer in (
+    for response in (
         await otto.put(_path(name, "tina"), {}),
         await otto.put(_path(name, "otto"), {"level": "full"}),
         await otto.delete(_path(name, "mara")),
         await otto.delete(_path(name, "otto")),
     ):
-        assert answer.status == 403
+        assert response.status == 403
     assert await _owners(mara, name) == {"mara": "full", "otto": "maintainer"}
 
 
 async def test_a_transfer_leaves_one_owner(mara: Person, name: str) -> None:
     await mara.publish(package(name))
     await mara.put(_path(name, "tina"), {"level": "maintainer"})
-    answer = await mara.put(_path(name, "otto"), {"level": "full", "transfer": True})
-    assert answer.status == 204
+    response = await mara.put(_path(name, "otto"), {"level": "full", "transfer": True})
+    assert response.status == 204
     assert await _owners(mara, name) == {"otto": "full"}
     assert (await mara.put(_path(name, "tina"), {})).status == 403
 
@@ -103,10 +103,10 @@ async def test_only_a_true_transfer_flag_transfers_ownership(
 async def test_the_last_full_owner_keeps_the_level(mara: Person, name: str) -> None:
     await mara.publish(package(name))
     for who in ("mara", "otto"):
-        answer = await mara.put(_path(name, who), {"level": "maintainer", "transfer": True})
-        assert (answer.status, answer.errors) == (422, {"username": LAST_FULL})
-    answer = await mara.put(_path(name, "mara"), {"level": "maintainer"})
-    assert answer.errors == {"username": LAST_FULL}
+        response = await mara.put(_path(name, who), {"level": "maintainer", "transfer": True})
+        assert (response.status, response.errors) == (422, {"username": LAST_FULL})
+    response = await mara.put(_path(name, "mara"), {"level": "maintainer"})
+    assert response.errors == {"username": LAST_FULL}
     await mara.put(_path(name, "otto"), {"level": "full"})
     assert (await mara.put(_path(name, "mara"), {"level": "maintainer"})).status == 204
 
@@ -114,8 +114,8 @@ async def test_the_last_full_owner_keeps_the_level(mara: Person, name: str) -> N
 @pytest.mark.parametrize("level", ["owner", "", 1, ["full"], {"a": 1}, True])
 async def test_an_invalid_owner_level_is_422(mara: Person, name: str, level: object) -> None:
     await mara.publish(package(name))
-    answer = await mara.put(_path(name, "otto"), {"level": level})
-    assert (answer.status, answer.errors) == (422, {"level": "is invalid"})
+    response = await mara.put(_path(name, "otto"), {"level": level})
+    assert (response.status, response.errors) == (422, {"level": "is invalid"})
     assert await _owners(mara, name) == {"mara": "full"}
 
 
@@ -128,16 +128,16 @@ async def test_an_owner_is_removed(mara: Person, name: str) -> None:
 
 async def test_a_public_package_keeps_an_owner_and_a_full_one(mara: Person, name: str) -> None:
     await mara.publish(package(name))
-    answer = await mara.delete(_path(name, "mara"))
-    assert (answer.status, answer.errors) == (
+    response = await mara.delete(_path(name, "mara"))
+    assert (response.status, response.errors) == (
         422,
         {"username": "cannot remove last owner of package"},
     )
     await mara.put(_path(name, "otto"), {"level": "maintainer"})
-    answer = await mara.delete(_path(name, "mara"))
-    assert answer.errors == {"username": "cannot remove the last full owner of package"}
-    answer = await mara.delete(_path(name, "tina"))
-    assert answer.errors == {"username": "user is not an owner of package"}
+    response = await mara.delete(_path(name, "mara"))
+    assert response.errors == {"username": "cannot remove the last full owner of package"}
+    response = await mara.delete(_path(name, "tina"))
+    assert response.errors == {"username": "user is not an owner of package"}
     assert await _owners(mara, name) == {"mara": "full", "otto": "maintainer"}
 
 
@@ -187,34 +187,34 @@ async def test_an_owner_is_found_by_an_email_with_a_plus_sign(
 
 
 async def test_an_organization_becomes_owner_by_transfer_only(
-    hub: TestHub, mara: Person, people: dict[str, Person], name: str
+    hub: TestHub, mara: Person, other_users: dict[str, Person], name: str
 ) -> None:
     await mara.publish(package(name))
-    answer = await mara.put(_path(name, "forest"), {})
-    assert answer.errors == {
+    response = await mara.put(_path(name, "forest"), {})
+    assert response.errors == {
         "username": "organization ownership can only be transferred, removing all existing owners"
     }
-    answer = await mara.put(_path(name, "forest"), {"level": "maintainer", "transfer": True})
-    assert answer.errors == {
+    response = await mara.put(_path(name, "forest"), {"level": "maintainer", "transfer": True})
+    assert response.errors == {
         "level": 'ownership level is required to be "full" for organization ownership'
     }
     body = {"level": "full", "transfer": True}
     assert (await mara.put(_path(name, "forest"), erlang=body)).status == 204
     assert await _owners(mara, name) == {"forest": "full"}
-    assert (await people["tina"].publish(package(name, "1.1.0"))).status == 201
-    assert (await people["tina"].put(_path(name, "otto"), {})).status == 403
-    assert (await people["otto"].publish(package(name, "1.2.0"))).status == 403
+    assert (await other_users["tina"].publish(package(name, "1.1.0"))).status == 201
+    assert (await other_users["tina"].put(_path(name, "otto"), {})).status == 403
+    assert (await other_users["otto"].publish(package(name, "1.2.0"))).status == 403
     key = await hub.key("forest", "api", organization=True)
     assert (await key.publish(package(name, "1.3.0"))).status == 201
     assert (await mara.put(_path(name, "mara"), {"transfer": True})).status == 204
 
 
 async def test_owners_of_private_packages_must_be_members(
-    mara: Person, people: dict[str, Person], name: str
+    mara: Person, other_users: dict[str, Person], name: str
 ) -> None:
     await mara.publish(package(name), repository="forest")
-    answer = await mara.put(_path(name, "otto", "forest"), {})
-    assert answer.errors == {
+    response = await mara.put(_path(name, "otto", "forest"), {})
+    assert response.errors == {
         "username": "cannot add owner to private package when the user is not a member "
         "of the organization"
     }

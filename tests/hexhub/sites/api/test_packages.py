@@ -20,18 +20,18 @@ def package(name: str, version: str = "1.0.0", **more: object) -> bytes:
 
 
 async def found(who: Person, search: str = "", more: str = "", base: str = "/api") -> list[str]:
-    answer = await who.get(f"{base}/packages?search={quote(search)}{more}")
-    assert answer.status == 200, answer.body
-    return [row["name"] for row in answer.value]
+    response = await who.get(f"{base}/packages?search={quote(search)}{more}")
+    assert response.status == 200, response.body
+    return [row["name"] for row in response.value]
 
 
 @pytest.fixture
-async def shelf(hub: TestHub, mara: Person) -> Person:
+async def publisher(hub: TestHub, mara: Person) -> Person:
     return await fill(hub, mara)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def shared_shelf(module_hub: TestHub, module_mara: Person) -> Person:
+async def shared_publisher(module_hub: TestHub, module_mara: Person) -> Person:
     return await fill(module_hub, module_mara)
 
 
@@ -87,12 +87,12 @@ async def fill(hub: TestHub, mara: Person) -> Person:
 )
 @pytest.mark.asyncio(loop_scope="module")
 async def test_search_filters_return_the_matching_packages(
-    shared_shelf: Person, search: str, names: list[str]
+    shared_publisher: Person, search: str, names: list[str]
 ) -> None:
-    assert await found(shared_shelf, search) == names
+    assert await found(shared_publisher, search) == names
 
 
-async def test_extra_metadata_is_searched_by_containment(hub: TestHub, shelf: Person) -> None:
+async def test_extra_metadata_is_searched_by_containment(hub: TestHub, publisher: Person) -> None:
     with hub.hub.store.view() as view:
         row = view.get(Package, "hexpm", "oak")
     assert row is not None
@@ -100,14 +100,14 @@ async def test_extra_metadata_is_searched_by_containment(hub: TestHub, shelf: Pe
     meta = msgspec.structs.replace(row.meta, extra=extra)
     await hub.hub.store.transact(lambda tx: tx.put(msgspec.structs.replace(row, meta=meta)))
 
-    assert await found(shelf, "extra:foo,bar") == ["oak"]
-    assert await found(shelf, "extra:foo,baz") == []
-    assert await found(shelf, "extra:n,7") == ["oak"]
-    assert await found(shelf, "extra:deep,er,x") == ["oak"]
-    assert await found(shelf, "extra:foo,bar extra:n,8") == []
+    assert await found(publisher, "extra:foo,bar") == ["oak"]
+    assert await found(publisher, "extra:foo,baz") == []
+    assert await found(publisher, "extra:n,7") == ["oak"]
+    assert await found(publisher, "extra:deep,er,x") == ["oak"]
+    assert await found(publisher, "extra:foo,bar extra:n,8") == []
 
 
-async def test_packages_are_sorted_by_the_requested_order(hub: TestHub, shelf: Person) -> None:
+async def test_packages_are_sorted_by_the_requested_order(hub: TestHub, publisher: Person) -> None:
     today = hub.hub.now().date()
     recent, old = today - timedelta(days=3), today - timedelta(days=200)
     counts = {
@@ -115,33 +115,35 @@ async def test_packages_are_sorted_by_the_requested_order(hub: TestHub, shelf: P
         ("hexpm", "acorn", "1.0.0", recent.isoformat()): 2,
     }
     await hub.hub.store.transact(downloads.add, counts)
-    await shelf.post("/api/packages/acorn/retire", {"reason": "other"})
+    await publisher.post("/api/packages/acorn/retire", {"reason": "other"})
 
-    assert await found(shelf, more="&sort=downloads") == [
+    assert await found(publisher, more="&sort=downloads") == [
         "oak",
         "acorn",
         "acorn_tools",
         "beech_nut",
     ]
-    assert (await found(shelf, more="&sort=recent_downloads"))[0] == "acorn"
-    assert (await found(shelf, more="&sort=total_downloads"))[0] == "oak"
-    assert (await found(shelf, more="&sort=inserted_at"))[0] == "acorn_tools"
-    assert (await found(shelf, more="&sort=updated_at"))[0] == "acorn"
-    assert sorted(await found(shelf, more="&sort=moon")) == sorted(await found(shelf))
-    by_update = await found(shelf, "updated_after:2020-01-01T00:00:00Z", "&sort=name")
+    assert (await found(publisher, more="&sort=recent_downloads"))[0] == "acorn"
+    assert (await found(publisher, more="&sort=total_downloads"))[0] == "oak"
+    assert (await found(publisher, more="&sort=inserted_at"))[0] == "acorn_tools"
+    assert (await found(publisher, more="&sort=updated_at"))[0] == "acorn"
+    assert sorted(await found(publisher, more="&sort=moon")) == sorted(await found(publisher))
+    by_update = await found(publisher, "updated_after:2020-01-01T00:00:00Z", "&sort=name")
     assert by_update[-1] == "acorn", "the oldest update comes first, whatever sort says"
 
 
-async def test_the_package_list_is_paginated(shelf: Person) -> None:
-    assert await found(shelf, more="&per_page=2") == ["acorn", "acorn_tools"]
-    assert await found(shelf, more="&per_page=2&page=2") == ["beech_nut", "oak"]
-    assert await found(shelf, more="&per_page=2&page=3") == []
-    assert await found(shelf, more="&per_page=0") == []
+async def test_the_package_list_is_paginated(publisher: Person) -> None:
+    assert await found(publisher, more="&per_page=2") == ["acorn", "acorn_tools"]
+    assert await found(publisher, more="&per_page=2&page=2") == ["beech_nut", "oak"]
+    assert await found(publisher, more="&per_page=2&page=3") == []
+    assert await found(publisher, more="&per_page=0") == []
     for odd in ("page=0", "page=-1", "page=x", "per_page=-3", "per_page=1000", "page=1.5"):
-        assert len(await found(shelf, more=f"&{odd}")) == 4, odd
+        assert len(await found(publisher, more=f"&{odd}")) == 4, odd
 
 
-async def test_the_package_list_includes_only_visible_packages(hub: TestHub, shelf: Person) -> None:
+async def test_the_package_list_includes_only_visible_packages(
+    hub: TestHub, publisher: Person
+) -> None:
     olaf = await hub.user("olaf")
     forest = await hub.key("forest", "api", organization=True)
     public = ["acorn", "beech_nut", "oak"]
@@ -150,8 +152,8 @@ async def test_the_package_list_includes_only_visible_packages(hub: TestHub, she
     assert await found(olaf) == public
     assert await found(olaf, "forest/acorn") == []
     assert await found(forest, "acorn") == ["acorn", "acorn_tools"]
-    assert await found(shelf, base="/api/repos/forest") == ["acorn_tools"]
-    assert await found(shelf, base="/api/repos/hexpm") == public
+    assert await found(publisher, base="/api/repos/forest") == ["acorn_tools"]
+    assert await found(publisher, base="/api/repos/hexpm") == public
     for path in ("/api/repos/forest/packages", "/api/repos/nowhere/packages"):
         assert (await olaf.get(path)).status == 404
         assert (await hub.nobody.get(path)).status == 404

@@ -111,5 +111,5 @@ async def test_the_docs_redirect_is_not_cacheable(hub, mara):
     await mara.publish(package("core"), repository="acme")
     path = "/api/repos/acme/packages/core/releases/1.0.0/docs"
     await mara.post(path, data=docs())
-    answer = await mara.get(path)
-    assert (answer.status, answer.headers["Cache-Control"]) == (302, "private, no-store")
+    response = await mara.get(path)
+    assert (response.status, response.headers["Cache-Control"]) == (302, "private, no-store")

@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, given, settings, strategies as st
 from hexhub.domain.rules import policy_input
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 
 PATH = "/api/orgs/forest/policies/strict"
 POLICY: dict[str, Any] = {
@@ -49,17 +49,17 @@ async def forest(hub: TestHub, mara: Person) -> Person:
 
 
 async def read(hub: TestHub, who: Person, base: str = "/repos/forest") -> registry.Policy:
-    answer = await who.get(f"{base}/policies/strict")
-    assert answer.status == 200, answer.body
+    response = await who.get(f"{base}/policies/strict")
+    assert response.status == 200, response.body
     key = signing_key.load_public_key((await hub.nobody.get("/public_key")).body)
-    return registry.decode_policy(registry.unseal(answer.body, key, size_max=1_000_000))
+    return registry.decode_policy(registry.unseal(response.body, key, size_max=1_000_000))
 
 
 async def test_a_policy_is_created_shown_and_signed(hub: TestHub, forest: Person) -> None:
-    made = await forest.put(PATH, POLICY)
+    created = await forest.put(PATH, POLICY)
 
-    assert made.status == 201
-    assert made.headers["Location"] == PATH
+    assert created.status == 201
+    assert created.headers["Location"] == PATH
     assert (await forest.get(PATH)).value["repositories"][0]["cooldown"] == "7d"
     assert [row["name"] for row in (await forest.get("/api/orgs/forest/policies")).value] == [
         "strict"
@@ -131,11 +131,11 @@ async def test_policy_access_follows_role_and_visibility(hub: TestHub, forest: P
 
     public = POLICY | {"visibility": "public", "repositories": POLICY["repositories"][:1]}
     await forest.put(PATH, public)
-    answer = await hub.nobody.get("/repos/forest/policies/strict")
-    assert answer.status == 200
-    assert answer.headers["Cache-Control"] == "public, max-age=600"
+    response = await hub.nobody.get("/repos/forest/policies/strict")
+    assert response.status == 200
+    assert response.headers["Cache-Control"] == "public, max-age=600"
     again = await hub.nobody.get(
-        "/repos/forest/policies/strict", If_None_Match=answer.headers["ETag"]
+        "/repos/forest/policies/strict", If_None_Match=response.headers["ETag"]
     )
     assert again.status == 304
 
@@ -221,10 +221,10 @@ def rules(**changed: Any) -> dict[str, Any]:
 async def test_an_invalid_policy_is_422_with_field_errors(
     forest: Person, given: dict[str, Any], errors: dict[str, Any]
 ) -> None:
-    answer = await forest.put(PATH, given)
+    response = await forest.put(PATH, given)
 
-    assert answer.status == 422
-    assert answer.errors == errors
+    assert response.status == 422
+    assert response.errors == errors
 
 
 async def test_a_policy_round_trips_through_get_and_put(forest: Person) -> None:
@@ -236,9 +236,9 @@ async def test_a_policy_round_trips_through_get_and_put(forest: Person) -> None:
 
 @pytest.mark.parametrize("name", ["new", "ab", "Strict", "-strict", "strict-", "a" * 65])
 async def test_an_invalid_policy_name_is_422(forest: Person, name: str) -> None:
-    answer = await forest.put(f"/api/orgs/forest/policies/{name}", {})
-    assert answer.status == 422
-    assert set(answer.errors) == {"name"}
+    response = await forest.put(f"/api/orgs/forest/policies/{name}", {})
+    assert response.status == 422
+    assert set(response.errors) == {"name"}
 
 
 anything = st.recursive(
@@ -261,10 +261,10 @@ anything = st.recursive(
 async def test_wrong_policy_field_types_return_an_error_map(
     forest: Person, field: str, outer: str, value: Any
 ) -> None:
-    def fine(answer: Answer) -> bool:
-        if answer.status == 422:
-            return isinstance(answer.errors, dict)
-        return answer.status in (200, 201)
+    def fine(response: Response) -> bool:
+        if response.status == 422:
+            return isinstance(response.errors, dict)
+        return response.status in (200, 201)
 
     assert fine(await forest.put(PATH, rules(**{field: value})))
     assert fine(await forest.put(PATH, {outer: value}))

@@ -43,9 +43,9 @@ AFFECTED = mix_lock({"acorn": "1.0.0", "birch": ("0.3.0", ["acorn"]), "acme/core
 
 
 async def test_an_uploaded_lock_file_is_checked_and_stored(hub: TestHub, mara: Person) -> None:
-    answer = await mara.put(LOCK, data=AFFECTED)
-    assert answer.status == 200
-    value = answer.value
+    response = await mara.put(LOCK, data=AFFECTED)
+    assert response.status == 200
+    value = response.value
     assert (value["project"], value["ref"], value["file"]) == ("shop", "main", "mix.lock")
     assert (value["packages"], value["worst"]) == (3, "high")
     (found,) = value["findings"]
@@ -78,12 +78,12 @@ async def test_the_fail_parameter_returns_422_at_its_severity(hub: TestHub, mara
     assert refused.status == 422
     assert refused.value["message"] == "acorn 1.0.0 (high): update to 1.2.0"
     assert (await mara.put(f"{LOCK}?fail=critical", data=AFFECTED)).status == 200
-    told = await mara.put(f"{LOCK}?fail=high&format=text", data=AFFECTED)
-    assert told.status == 422
-    assert b"high: acorn 1.0.0\n  EEF-CVE-2026-0001: " in told.body
-    assert b"-> update to 1.2.0" in told.body
-    wrong = await mara.put(f"{LOCK}?fail=hi", data=AFFECTED)
-    assert wrong.errors == {"fail": "must be one of low, medium, high, critical"}
+    response = await mara.put(f"{LOCK}?fail=high&format=text", data=AFFECTED)
+    assert response.status == 422
+    assert b"high: acorn 1.0.0\n  EEF-CVE-2026-0001: " in response.body
+    assert b"-> update to 1.2.0" in response.body
+    rejected = await mara.put(f"{LOCK}?fail=hi", data=AFFECTED)
+    assert rejected.errors == {"fail": "must be one of low, medium, high, critical"}
 
 
 async def test_a_lock_file_with_a_form_content_type_is_accepted(hub: TestHub, mara: Person) -> None:
@@ -105,7 +105,7 @@ async def test_a_project_lists_the_changes_between_lock_files(hub: TestHub, mara
 
 
 @pytest.mark.parametrize(
-    ("lock", "said"),
+    ("lock", "message"),
     [
         (b"", "the body is empty"),
         (b"<html>no</html>", "not a complete mix.lock, rebar.lock or manifest.toml"),
@@ -115,11 +115,11 @@ async def test_a_project_lists_the_changes_between_lock_files(hub: TestHub, mara
     ],
 )
 async def test_an_invalid_lock_file_is_400(
-    hub: TestHub, mara: Person, lock: bytes, said: str
+    hub: TestHub, mara: Person, lock: bytes, message: str
 ) -> None:
-    answer = await mara.put(LOCK, data=lock)
-    assert answer.status == 400
-    assert said in answer.value["message"]
+    response = await mara.put(LOCK, data=lock)
+    assert response.status == 400
+    assert message in response.value["message"]
     assert (await mara.get(PROJECTS)).value == []
 
 
@@ -140,9 +140,9 @@ async def test_private_packages_of_rebar3_are_found_by_their_checksum(
         head + sums % other.upper(): "other",
         head + sums % ("AB" * 32): "acme",
     }.items():
-        answer = await mara.put(LOCK, data=lock.encode())
-        assert answer.status == 200
-        kinds = [one["kind"] for each in answer.value["findings"] for one in each["reasons"]]
+        response = await mara.put(LOCK, data=lock.encode())
+        assert response.status == 200
+        kinds = [one["kind"] for each in response.value["findings"] for one in each["reasons"]]
         assert kinds == (["checksum"] if "AB" * 32 in lock else [])
         bill = (await mara.get(f"{PROJECTS}/shop/sbom?format=cyclonedx")).value
         purl = bill["components"][0]["purl"]
@@ -206,9 +206,9 @@ async def test_a_project_is_removed_by_branch_or_whole(hub: TestHub, mara: Perso
 
 
 async def test_sarif_results_include_the_lock_file_line(hub: TestHub, mara: Person) -> None:
-    answer = await mara.post("/api/check?format=sarif", data=AFFECTED)
-    assert answer.headers["Content-Type"].startswith("application/sarif+json")
-    (run,) = msgspec.json.decode(answer.body)["runs"]
+    response = await mara.post("/api/check?format=sarif", data=AFFECTED)
+    assert response.headers["Content-Type"].startswith("application/sarif+json")
+    (run,) = msgspec.json.decode(response.body)["runs"]
     (result,) = run["results"]
     assert result["ruleId"] == "advisory/EEF-CVE-2026-0001"
     place = result["locations"][0]["physicalLocation"]

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_approvals import ask, olaf as olaf
+from tests.hexhub.sites.api.test_approvals import olaf as olaf, require_approvals
 
 OAK = "/api/packages/oak"
 
@@ -70,7 +70,7 @@ async def test_a_private_package_accepts_only_its_organization(mara):
 
 
 async def test_the_approvals_of_the_owner_apply_to_every_later_upload(hub, mara, olaf):
-    await ask(hub, 1)
+    await require_approvals(hub, 1)
     assert "status" not in (await publish(mara, "acme")).value
     assert (await mara.post(f"{OAK}/releases/1.0.0/docs", data=docs())).value["status"] == "staged"
     assert (await publish(mara, "globex", "1.1.0")).status == 422

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
+from tests.hexhub.hubs import ERLANG, Person, Response, TestHub
 from tests.hexhub.packages import Requirement, crafted, docs, metadata, package
 from tests.hexhub.registry import names, registry_package, versions
 from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
@@ -21,11 +21,11 @@ TOO_LATE_TO_REVERT = "can only delete a release up to one hour after publication
 NO_FLAG = "must include the --replace flag to update an existing release"
 
 
-async def _by_name(person: Person, body: bytes, name: str, query: str = "") -> Answer:
+async def _by_name(person: Person, body: bytes, name: str, query: str = "") -> Response:
     return await person.post(f"/api/packages/{name}/releases{query}", data=body)
 
 
-async def _unnamed(person: Person, body: bytes, name: str, query: str = "") -> Answer:
+async def _unnamed(person: Person, body: bytes, name: str, query: str = "") -> Response:
     return await person.post(f"/api/publish{query}", data=body)
 
 
@@ -36,9 +36,9 @@ both_routes = pytest.mark.parametrize("publish", [_by_name, _unnamed])
 async def test_a_publish_returns_201_after_updating_the_registry(
     hub: TestHub, mara: Person, name: str, publish: Any
 ) -> None:
-    answer = await publish(mara, package(name), name)
-    assert answer.status == 201
-    assert answer.headers["Location"] == f"/api/packages/{name}/releases/1.0.0"
+    response = await publish(mara, package(name), name)
+    assert response.status == 201
+    assert response.headers["Location"] == f"/api/packages/{name}/releases/1.0.0"
     assert [r.version for r in (await registry_package(hub, name)).releases] == ["1.0.0"]
     assert name in await names(hub)
     assert (await versions(hub))[name].versions == ("1.0.0",)
@@ -53,9 +53,9 @@ async def test_a_publish_responds_in_erlang_format_on_request(
 ) -> None:
     erlang = {"Accept": ERLANG}
     path = f"/api/packages/{name}/releases" if publish is _by_name else "/api/publish"
-    answer = await mara.post(path, data=package(name), headers=erlang)
-    assert answer.status == 201
-    assert answer.value["html_url"].endswith(f"/packages/{name}/1.0.0")
+    response = await mara.post(path, data=package(name), headers=erlang)
+    assert response.status == 201
+    assert response.value["html_url"].endswith(f"/packages/{name}/1.0.0")
     again = await mara.post(f"{path}?replace=false", data=package(name), headers=erlang)
     assert again.value == {
         "status": 422,
@@ -79,15 +79,15 @@ async def test_replacing_needs_the_flag_to_be_true_or_absent(
     hub: TestHub, mara: Person, name: str, publish: Any, query: str, status: int
 ) -> None:
     await publish(mara, package(name), name)
-    answer = await publish(mara, package(name, text="changed"), name, query)
-    assert answer.status == status
-    kept = package(name, text="changed" if status == 200 else "")
-    assert (await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar")).body == kept
+    response = await publish(mara, package(name, text="changed"), name, query)
+    assert response.status == status
+    retained = package(name, text="changed" if status == 200 else "")
+    assert (await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar")).body == retained
     if status == 422:
-        assert answer.errors == {"inserted_at": NO_FLAG}
-        assert "X-Hex-Message" not in answer.headers
+        assert response.errors == {"inserted_at": NO_FLAG}
+        assert "X-Hex-Message" not in response.headers
     else:
-        assert "Location" not in answer.headers
+        assert "Location" not in response.headers
 
 
 async def test_an_identical_upload_changes_nothing_and_warns(
@@ -134,8 +134,8 @@ async def test_replacing_keeps_docs_retirement_and_first_date_and_changes_the_re
 
 
 async def test_the_package_name_in_the_url_must_match_the_metadata(mara: Person, name: str) -> None:
-    answer = await _by_name(mara, package(f"other_{name}"), name)
-    assert (answer.status, answer.errors) == (
+    response = await _by_name(mara, package(f"other_{name}"), name)
+    assert (response.status, response.errors) == (
         422,
         {"name": "metadata does not match package name"},
     )
@@ -152,10 +152,10 @@ async def aging(mara: Person, hub: TestHub, name: str) -> Any:
         def at(self, age: timedelta) -> None:
             hub.clock.ahead = began + age
 
-        async def replace(self, version: str = "1.0.0", text: str = "changed") -> Answer:
+        async def replace(self, version: str = "1.0.0", text: str = "changed") -> Response:
             return await mara.publish(package(name, version, text))
 
-        async def revert(self, version: str = "1.0.0") -> Answer:
+        async def revert(self, version: str = "1.0.0") -> Response:
             return await mara.delete(f"/api/packages/{name}/releases/{version}")
 
     assert (await mara.publish(package(name))).status == 201
@@ -170,8 +170,8 @@ async def test_a_first_release_can_be_replaced_for_a_day(aging: Any) -> None:
     aging.at(24 * HOUR - SLACK)
     assert (await aging.replace()).status == 200
     aging.at(24 * HOUR + SLACK)
-    answer = await aging.replace(text="again")
-    assert (answer.status, answer.errors) == (422, {"inserted_at": TOO_LATE})
+    response = await aging.replace(text="again")
+    assert (response.status, response.errors) == (422, {"inserted_at": TOO_LATE})
 
 
 async def test_replacing_does_not_restart_the_replacement_window(aging: Any) -> None:
@@ -205,8 +205,8 @@ async def test_the_replacement_window_is_checked_before_the_replace_flag(
     mara: Person, name: str, aging: Any
 ) -> None:
     aging.at(25 * HOUR)
-    answer = await mara.publish(package(name, text="changed"), replace=False)
-    assert answer.errors == {"inserted_at": TOO_LATE}
+    response = await mara.publish(package(name, text="changed"), replace=False)
+    assert response.errors == {"inserted_at": TOO_LATE}
 
 
 async def test_private_releases_may_change_at_any_time(hub: TestHub, mara: Person) -> None:
@@ -311,7 +311,7 @@ async def test_a_package_of_pre_releases_has_no_stable_one(mara: Person, name: s
 
 
 @pytest.mark.parametrize(
-    ("said", "errors"),
+    ("fields", "errors"),
     [
         ({"name": None}, {"name": "can't be blank"}),
         ({"name": "a"}, {"name": "should be at least 2 character(s)"}),
@@ -406,25 +406,25 @@ async def test_invalid_release_metadata_is_rejected_and_stores_nothing(
     hub: TestHub,
     mara: Person,
     name: str,
-    said: dict[str, object],
+    fields: dict[str, object],
     errors: dict[str, Any] | None,
     route: str,
 ) -> None:
-    said_in_all = {k: v for k, v in (metadata(name) | said).items() if v is not None}
+    said_in_all = {k: v for k, v in (metadata(name) | fields).items() if v is not None}
     body = crafted(said_in_all)
     before = hub.hub.store.applied, hub.traces()
-    path = f"/api/packages/{said.get('name', name)}/releases"
-    if route == "named" and "name" not in said:
-        answer = await mara.post(path, data=body)
+    path = f"/api/packages/{fields.get('name', name)}/releases"
+    if route == "named" and "name" not in fields:
+        response = await mara.post(path, data=body)
     else:
-        answer = await mara.publish(body)
-    assert answer.status == 422
-    assert answer.value["message"] == "Validation error(s)"
+        response = await mara.publish(body)
+    assert response.status == 422
+    assert response.value["message"] == "Validation error(s)"
     if errors is None:
-        assert set(answer.errors) == {"requirements"}
-        assert isinstance(answer.errors["requirements"], dict)
+        assert set(response.errors) == {"requirements"}
+        assert isinstance(response.errors["requirements"], dict)
     else:
-        assert answer.errors == errors
+        assert response.errors == errors
     assert (hub.hub.store.applied, hub.traces()) == before
 
 
@@ -437,8 +437,8 @@ async def test_private_packages_need_no_description_or_spdx_license(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await hub.organization(f"org_{name}", mara)
-    said = metadata(name, description=None, licenses=["My Own Terms"])
-    assert (await mara.publish(crafted(said), repository=f"org_{name}")).status == 201
+    fields = metadata(name, description=None, licenses=["My Own Terms"])
+    assert (await mara.publish(crafted(fields), repository=f"org_{name}")).status == 201
 
 
 async def test_private_dependencies_must_be_public_or_in_the_same_organization(

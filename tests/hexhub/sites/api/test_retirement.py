@@ -29,13 +29,13 @@ async def test_a_retired_release_shows_everywhere_and_can_still_be_fetched(
     await mara.publish(package(name))
     await mara.publish(package(name, "2.0.0"))
     before = (await mara.get(f"/api/packages/{name}")).value["updated_at"]
-    said = {"reason": "security", "message": "a hole"}
-    answer = await mara.post(_path(name), erlang=said)
-    assert (answer.status, answer.body) == (204, b"")
+    fields = {"reason": "security", "message": "a hole"}
+    response = await mara.post(_path(name), erlang=fields)
+    assert (response.status, response.body) == (204, b"")
     release = (await mara.get(f"/api/packages/{name}/releases/1.0.0")).value
-    assert release["retirement"] == said
+    assert release["retirement"] == fields
     shown = (await mara.get(f"/api/packages/{name}")).value
-    assert shown["retirements"] == {"1.0.0": said}
+    assert shown["retirements"] == {"1.0.0": fields}
     assert shown["updated_at"] > before
     entry = (await registry_package(hub, name)).releases[0].retired
     assert entry is not None
@@ -97,8 +97,8 @@ async def test_an_invalid_retirement_is_422(
 ) -> None:
     await mara.publish(package(name))
     path = f"/api/packages/{name}/retire" if whole else _path(name)
-    answer = await mara.post(path, body)
-    assert (answer.status, answer.errors) == (422, {"retirement": errors})
+    response = await mara.post(path, body)
+    assert (response.status, response.errors) == (422, {"retirement": errors})
     assert await _retirements(mara, name) == {}
 
 
@@ -107,18 +107,18 @@ async def test_a_message_is_optional_and_blank_means_none(
     mara: Person, name: str, message: str | None
 ) -> None:
     await mara.publish(package(name))
-    answer = await mara.post(_path(name), {"reason": "other", "message": message})
-    assert answer.status == 204
-    kept = message if message and message.strip() else None
-    assert await _retirements(mara, name) == {"1.0.0": {"reason": "other", "message": kept}}
+    response = await mara.post(_path(name), {"reason": "other", "message": message})
+    assert response.status == 204
+    retained = message if message and message.strip() else None
+    assert await _retirements(mara, name) == {"1.0.0": {"reason": "other", "message": retained}}
 
 
 async def test_a_whole_package_may_be_retired(hub: TestHub, mara: Person, name: str) -> None:
     for version in ("1.0.0", "2.0.0"):
         await mara.publish(package(name, version))
     await mara.post(_path(name), {"reason": "security"})
-    answer = await mara.post(f"/api/packages/{name}/retire", {"reason": "deprecated"})
-    assert (answer.status, answer.body) == (204, b"")
+    response = await mara.post(f"/api/packages/{name}/retire", {"reason": "deprecated"})
+    assert (response.status, response.body) == (204, b"")
     assert await _retirements(mara, name) == {
         "1.0.0": {"reason": "security", "message": None},
         "2.0.0": {"reason": "deprecated", "message": None},
@@ -140,8 +140,8 @@ async def test_retiring_a_missing_release_is_404(mara: Person, name: str) -> Non
     await mara.publish(package(name))
     assert (await mara.post(_path(name, "3.0.0"), good)).status == 404
     assert (await mara.delete(_path(name, "3.0.0"))).status == 404
-    answer = await mara.post(_path(name, "three"), good)
-    assert (answer.status, answer.value["message"]) == (400, "invalid version: three")
+    response = await mara.post(_path(name, "three"), good)
+    assert (response.status, response.value["message"]) == (400, "invalid version: three")
 
 
 async def test_a_private_release_is_retired_in_its_repository(

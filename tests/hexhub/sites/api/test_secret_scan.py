@@ -43,9 +43,9 @@ async def mara(hub: TestHub) -> Person:
 async def test_a_detected_secret_warns_the_publisher_and_emails_the_owners(
     hub: TestHub, mara: Person
 ) -> None:
-    answer = await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
-    assert answer.status == 201
-    assert answer.headers["X-Hex-Message"] == (
+    response = await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
+    assert response.status == 201
+    assert response.headers["X-Hex-Message"] == (
         f'"{NEW_PUBLIC_PACKAGE.format("pine")}. '
         'possible secrets found: GitHub token in lib/a.ex, line 2";level=warn'
     )
@@ -55,9 +55,9 @@ async def test_a_detected_secret_warns_the_publisher_and_emails_the_owners(
         headers={"User-Agent": "hex_core/0.15.0 hex/2.4.2"},
     )
     assert (old.status, "X-Hex-Message" in old.headers) == (201, False)
-    told = (await mara.get("/api/packages/pine/releases/1.0.0/secrets")).value
-    assert told["state"] == "found"
-    assert told["findings"] == [{"file": "lib/a.ex", "line": 2, "kind": "GitHub token"}]
+    reported = (await mara.get("/api/packages/pine/releases/1.0.0/secrets")).value
+    assert reported["state"] == "found"
+    assert reported["findings"] == [{"file": "lib/a.ex", "line": 2, "kind": "GitHub token"}]
     with hub.hub.store.view() as view:
         sent = [row for row in mail_queue.newest(view, 10) if row.template == "secrets_found"]
         rows = [*view.scan(Mail), *view.scan(AuditRecord)]
@@ -85,16 +85,16 @@ async def test_the_publish_transaction_reruns_only_after_a_late_finding(
     for name, files in all_files.items():
         assert (await mara.publish(tarball(name, "1.0.0", files))).status == 201
     assert prepared == ["elm", "oak", "fir", "pine", "pine"]
-    said = (await mara.get("/api/packages/elm/releases/1.0.0/secrets")).value
-    assert (said["state"], said["scanned_at"] is None) == ("clean", False)
+    result = (await mara.get("/api/packages/elm/releases/1.0.0/secrets")).value
+    assert (result["state"], result["scanned_at"] is None) == ("clean", False)
 
 
 async def test_only_package_publishers_can_read_secret_findings(hub: TestHub, mara: Person) -> None:
     await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
     other = await hub.user("other")
     for person, status in ((hub.nobody, 401), (other, 403), (mara, 200)):
-        answer = await person.get("/api/packages/pine/releases/1.0.0/secrets")
-        assert answer.status == status
+        response = await person.get("/api/packages/pine/releases/1.0.0/secrets")
+        assert response.status == status
 
 
 @private_and_public
@@ -109,17 +109,19 @@ async def test_block_mode_rejects_a_release_with_a_secret(hub: TestHub, mara: Pe
     body = tarball("core", "1.0.0", WITH_SECRET)
     refused = await mara.publish(body, repository=core.repository)
     assert refused.status == 422
-    said = refused.errors["files"]
-    assert "GitHub token in lib/a.ex, line 2" in said
-    assert 'secret_scan: [ignore: ["lib/a.ex"]]' in said
+    message = refused.errors["files"]
+    assert "GitHub token in lib/a.ex, line 2" in message
+    assert 'secret_scan: [ignore: ["lib/a.ex"]]' in message
     assert SECRET not in refused.body.decode()
     assert (await mara.get(f"{core.api}/releases/1.0.0")).status == 404
     assert hub.traces() == traces
     assert (
         await mara.publish(tarball("core", "1.0.0", {"a": b"a"}), repository=core.repository)
     ).status == 201
-    wrong = await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "maybe"})
-    assert wrong.status == 422
+    rejected = await mara.request(
+        "PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "maybe"}
+    )
+    assert rejected.status == 422
     assert (await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))).status == 201
 
 
@@ -133,17 +135,17 @@ async def test_a_timed_out_scan_is_reported_as_not_scanned(
 
     monkeypatch.setattr(type(hub.hub.sandbox.inspection), "read", no_answer)
     monkeypatch.setattr(type(hub.hub.sandbox.secret_scan), "scan", given_up)
-    answer = await mara.publish(tarball("pine", "1.0.0", {"a": b"a"}))
-    assert answer.status == 201
-    assert "not scanned for secrets: it took too long" in answer.headers["X-Hex-Message"]
-    told = (await mara.get("/api/packages/pine/releases/1.0.0/secrets")).value
-    assert (told["state"], told["reason"]) == ("not scanned", "it took too long")
+    response = await mara.publish(tarball("pine", "1.0.0", {"a": b"a"}))
+    assert response.status == 201
+    assert "not scanned for secrets: it took too long" in response.headers["X-Hex-Message"]
+    reported = (await mara.get("/api/packages/pine/releases/1.0.0/secrets")).value
+    assert (reported["state"], reported["reason"]) == ("not scanned", "it took too long")
 
 
 async def test_a_secret_is_found_in_a_large_package(hub: TestHub, mara: Person) -> None:
     files = {"priv/data": random.Random(1).randbytes(600_000)} | WITH_SECRET
-    answer = await mara.publish(tarball("pine", "1.0.0", files))
-    assert "GitHub token in lib/a.ex" in answer.headers["X-Hex-Message"]
+    response = await mara.publish(tarball("pine", "1.0.0", files))
+    assert "GitHub token in lib/a.ex" in response.headers["X-Hex-Message"]
 
 
 @private_and_public

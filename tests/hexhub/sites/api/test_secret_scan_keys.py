@@ -77,8 +77,8 @@ async def test_exemptions_are_set_per_organization_and_package(node, mara):
     await browser.send(page, action, secret_scan_ignore="priv/**\r\n\r\n lib/a.ex \r\n")
     assert (await publish(mara, WITH_SECRET)).status == 200
     assert (await publish(mara, WITH_SECRET, "web")).status == 422
-    for wrong in ("lib", [1], [""], ["a"] * 101):
-        response = await mara.request("PATCH", SETTINGS, json={"secret_scan_ignore": wrong})
+    for invalid in ("lib", [1], [""], ["a"] * 101):
+        response = await mara.request("PATCH", SETTINGS, json={"secret_scan_ignore": invalid})
         assert response.status == 422
 
 

@@ -219,15 +219,15 @@ async def test_release_downloads_are_grouped_and_filtered_by_date(
     for age, count in ((40, 4), (2, 2), (1, 1)):
         months[day(age)[:7]] = months.get(day(age)[:7], 0) + count
 
-    async def ask(query: str) -> Any:
+    async def fetch(query: str) -> Any:
         return (await mara.get(path + query)).value["downloads"]
 
-    assert await ask("day") == [[day(40), 4], [day(2), 2], [day(1), 1]]
-    assert await ask("month") == sorted([month, count] for month, count in months.items())
-    assert await ask(f"day&downloads_after={day(2)}") == [[day(2), 2], [day(1), 1]]
-    assert await ask(f"day&downloads_before={day(2)}") == [[day(40), 4], [day(2), 2]]
-    assert await ask("day&downloads_after=never") == await ask("day")
-    assert await ask("all") == await ask("else") == 7
+    assert await fetch("day") == [[day(40), 4], [day(2), 2], [day(1), 1]]
+    assert await fetch("month") == sorted([month, count] for month, count in months.items())
+    assert await fetch(f"day&downloads_after={day(2)}") == [[day(2), 2], [day(1), 1]]
+    assert await fetch(f"day&downloads_before={day(2)}") == [[day(40), 4], [day(2), 2]]
+    assert await fetch("day&downloads_after=never") == await fetch("day")
+    assert await fetch("all") == await fetch("else") == 7
 
 
 async def test_a_release_without_downloads_counts_zero(mara: Person) -> None:
@@ -310,13 +310,13 @@ async def test_packages_of_a_user_come_public_first_then_by_repository_and_name(
 
 async def test_a_key_response_has_the_documented_fields(mara: Person) -> None:
     await mara.post("/api/keys", {"name": "laptop"})
-    made = await mara.post(
+    created = await mara.post(
         "/api/keys",
         {"name": "laptop", "permissions": [{"domain": "api", "resource": "write"}]},
     )
-    assert made.status == 201
-    assert made.headers["Location"] == "/api/keys/laptop-2"
-    value = made.value
+    assert created.status == 201
+    assert created.headers["Location"] == "/api/keys/laptop-2"
+    value = created.value
     assert value == {
         "name": "laptop-2",
         "authing_key": False,

@@ -16,16 +16,16 @@ LONG = "https://hex.pm/diffs?diffs[]=acorn:1.0.0:1.1.0&diffs[]=oak:1.0.0:2.0.0"
 
 
 async def test_a_short_url_redirects_to_its_target(hub: TestHub) -> None:
-    made = await hub.nobody.post("/api/short_url", {"url": LONG})
+    created = await hub.nobody.post("/api/short_url", {"url": LONG})
 
-    assert made.status == 201
-    assert set(made.value) == {"url"}
-    path = made.value["url"].removeprefix(hub.hub.url)
+    assert created.status == 201
+    assert set(created.value) == {"url"}
+    path = created.value["url"].removeprefix(hub.hub.url)
     assert re.fullmatch(r"/l/[1-9A-HJ-NP-Za-km-z]{5}", path)
     followed = await hub.nobody.get(path)
     assert followed.status == 301
     assert followed.headers["Location"] == LONG
-    assert (await hub.nobody.post("/api/short_url", {"url": LONG})).value == made.value
+    assert (await hub.nobody.post("/api/short_url", {"url": LONG})).value == created.value
 
 
 @pytest.mark.parametrize(
@@ -42,8 +42,8 @@ async def test_hexpm_urls_can_be_shortened(hub: TestHub, url: str) -> None:
 
 
 async def test_hub_urls_can_be_shortened(hub: TestHub) -> None:
-    answer = await hub.nobody.post("/api/short_url", {"url": f"{hub.hub.url}/packages/acorn"})
-    assert answer.status == 201
+    response = await hub.nobody.post("/api/short_url", {"url": f"{hub.hub.url}/packages/acorn"})
+    assert response.status == 201
 
 
 @pytest.mark.parametrize(
@@ -67,10 +67,10 @@ async def test_hub_urls_can_be_shortened(hub: TestHub) -> None:
     ],
 )
 async def test_other_urls_cannot_be_shortened(hub: TestHub, url: object, text: str) -> None:
-    answer = await hub.nobody.post("/api/short_url", {"url": url})
+    response = await hub.nobody.post("/api/short_url", {"url": url})
 
-    assert answer.status == 422
-    assert answer.errors["url"].startswith(text)
+    assert response.status == 422
+    assert response.errors["url"].startswith(text)
 
 
 async def test_an_unknown_short_code_is_404(hub: TestHub) -> None:

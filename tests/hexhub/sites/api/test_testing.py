@@ -33,9 +33,9 @@ async def test_testing_endpoints_are_404_outside_test_mode(
     hub: TestHub, mara: Person, method: str, path: str
 ) -> None:
     for person in (hub.nobody, mara):
-        answer = await person.request(method, path, json={"name": "forest", "username": "mara"})
-        assert answer.status == 404
-        assert answer.value == {"status": 404, "message": "Page not found"}
+        response = await person.request(method, path, json={"name": "forest", "username": "mara"})
+        assert response.status == 404
+        assert response.value == {"status": 404, "message": "Page not found"}
 
 
 async def test_private_packages_stay_private_outside_test_mode(hub: TestHub, mara: Person) -> None:
@@ -65,15 +65,15 @@ async def test_test_mode_creates_oauth_clients_and_tokens(testing: TestHub) -> N
     await testing.user("mara")
     client = "00000000-0000-4000-8000-000000000001"
     for _ in range(2):
-        answer = await testing.nobody.post(
+        response = await testing.nobody.post(
             "/api/oauth_client",
             {"client_id": client, "name": "Hex CLI", "client_type": "public"},
         )
-        assert (answer.status, answer.body) == (201, b"")
+        assert (response.status, response.body) == (201, b"")
     for fields in ({"username": "mara"}, {"username": "mara", "client_id": client, "scope": "api"}):
-        made = await testing.nobody.post("/api/oauth_token", fields)
-        assert made.value["refresh_token"]
-        assert (await bearer(testing, "mara", made.value).get("/api/users/me")).status == 200
+        created = await testing.nobody.post("/api/oauth_token", fields)
+        assert created.value["refresh_token"]
+        assert (await bearer(testing, "mara", created.value).get("/api/users/me")).status == 200
     unknown = await testing.nobody.post("/api/oauth_token", {"username": "nobody"})
     assert (unknown.status, unknown.value) == (400, {"error": "User not found"})
 
@@ -83,29 +83,29 @@ async def test_test_mode_authorizes_a_device_without_a_browser(testing: TestHub)
     none = await testing.nobody.get("/api/oauth_device_pending")
     assert (none.status, none.value) == (404, {"error": "No pending device codes"})
     await device(testing)
-    asked = await device(testing)
+    authorization = await device(testing)
     pending = await testing.nobody.get("/api/oauth_device_pending")
     assert pending.value == {
-        "user_code": asked["user_code"],
-        "device_code": asked["device_code"],
+        "user_code": authorization["user_code"],
+        "device_code": authorization["device_code"],
         "status": "pending",
     }
-    fields = {"user_code": asked["user_code"], "username": "mara"}
+    fields = {"user_code": authorization["user_code"], "username": "mara"}
     done = await testing.nobody.post("/api/oauth_device_authorize", fields)
     assert (done.status, done.value) == (200, {"status": "authorized"})
-    assert (await poll(testing, asked["device_code"], MIX)).status == 200
+    assert (await poll(testing, authorization["device_code"], MIX)).status == 200
     again = await testing.nobody.post("/api/oauth_device_authorize", fields)
     assert again.status == 400
     assert "error" in again.value
 
 
-@pytest.mark.parametrize("wrong", [None, 5, "", ["x"], {"a": 1}, "a\0b"])
-async def test_wrong_types_are_a_4xx(testing: TestHub, wrong: object) -> None:
+@pytest.mark.parametrize("invalid", [None, 5, "", ["x"], {"a": 1}, "a\0b"])
+async def test_wrong_types_are_a_4xx(testing: TestHub, invalid: object) -> None:
     mara = await testing.user("mara")
     for method, path in ROUTES:
         fields = dict.fromkeys(
-            ("name", "client_id", "username", "scope", "user_code", "redirect_uris"), wrong
+            ("name", "client_id", "username", "scope", "user_code", "redirect_uris"), invalid
         )
-        answer = await mara.request(method, path, json=fields)
-        assert 400 <= answer.status < 500, path
+        response = await mara.request(method, path, json=fields)
+        assert 400 <= response.status < 500, path
     assert testing.faults == []

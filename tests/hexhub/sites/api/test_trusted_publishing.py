@@ -37,7 +37,7 @@ async def ci(hub, mara):
     async with issuing() as issuer:
         await hub.organization("acme", mara)
         await operate(hub, issuers.add, "ci", issuer.url, "github")
-        answer = await mara.post(
+        response = await mara.post(
             PUBLISHERS,
             {
                 "issuer": "ci",
@@ -46,7 +46,7 @@ async def ci(hub, mara):
                 "environment": "release",
             },
         )
-        assert answer.status == 201, answer.body
+        assert response.status == 201, response.body
         yield Job(hub, issuer)
 
 
@@ -69,27 +69,27 @@ class Job:
         return await self.hub.nobody.post(TOKEN, {"jwt": token or self.token(**claims)})
 
     async def key(self, **claims):
-        answer = await self.exchange(**claims)
-        assert answer.status == 200, answer.body
-        return Person(self.hub, None, answer.value["token"])
+        response = await self.exchange(**claims)
+        assert response.status == 200, response.body
+        return Person(self.hub, None, response.value["token"])
 
 
 async def test_a_job_publishes_a_package_and_its_docs_without_a_secret(hub, mara, ci):
     assert (await hub.nobody.get("/api/trusted-publishing/audience")).value == {
         "audience": hub.hub.url
     }
-    answer = await ci.exchange()
-    assert answer.status == 200
-    assert answer.value["packages"] == ["acme/core"]
-    job = Person(hub, None, answer.value["token"])
+    response = await ci.exchange()
+    assert response.status == 200
+    assert response.value["packages"] == ["acme/core"]
+    job = Person(hub, None, response.value["token"])
     assert (await job.publish(package("core"), repository="acme")).status == 201
     where = "/api/repos/acme/packages/core/releases/1.0.0"
     assert (await job.post(f"{where}/docs", data=docs())).status == 201
 
-    made = (await mara.get(where)).value["provenance"]
-    assert made["kind"] == "ci"
-    assert (made["repository"], made["commit"]) == ("acme/core", "3f2c1a9e5b")
-    assert made["workflow"] == ".github/workflows/publish.yml"
+    provenance = (await mara.get(where)).value["provenance"]
+    assert provenance["kind"] == "ci"
+    assert (provenance["repository"], provenance["commit"]) == ("acme/core", "3f2c1a9e5b")
+    assert provenance["workflow"] == ".github/workflows/publish.yml"
 
 
 async def test_the_audit_log_records_release_provenance(hub, mara, ci):
@@ -97,8 +97,11 @@ async def test_the_audit_log_records_release_provenance(hub, mara, ci):
     await mara.publish(package("core", "1.1.0"), repository="acme")
     path = "/api/repos/acme/packages/core/audit-logs"
     by_hand, by_job, *_ = (await mara.get(path)).value
-    made = by_job["params"]["release"]["provenance"]
-    assert (made["commit"], made["workflow"]) == ("3f2c1a9e5b", ".github/workflows/publish.yml")
+    provenance = by_job["params"]["release"]["provenance"]
+    assert (provenance["commit"], provenance["workflow"]) == (
+        "3f2c1a9e5b",
+        ".github/workflows/publish.yml",
+    )
     assert "provenance" not in by_hand["params"]["release"]
 
 
@@ -106,17 +109,17 @@ async def test_the_hub_signs_a_provenance_attestation(hub, mara, ci):
     job = await ci.key()
     await job.publish(package("core"), repository="acme")
     await mara.publish(package("by_hand"))
-    answer = await mara.get("/api/repos/acme/packages/core/releases/1.0.0/provenance")
+    response = await mara.get("/api/repos/acme/packages/core/releases/1.0.0/provenance")
     key = signing_key.load_public_key(hub.hub.keys.public_key_pem)
-    said = attestation.verify(answer.body, key)
-    assert attestation.has_subject(said, hashlib.sha256(package("core")).digest())
-    (sources,) = said["predicate"]["buildDefinition"]["resolvedDependencies"]
+    result = attestation.verify(response.body, key)
+    assert attestation.has_subject(result, hashlib.sha256(package("core")).digest())
+    (sources,) = result["predicate"]["buildDefinition"]["resolvedDependencies"]
     assert sources["digest"] == {"gitCommit": "3f2c1a9e5b"}
-    changed = answer.body.replace(b'"payload":"', b'"payload":"e30K')
+    changed = response.body.replace(b'"payload":"', b'"payload":"e30K')
     with pytest.raises(Malformed):
         attestation.verify(changed, key)
-    answer = await mara.get("/api/packages/by_hand/releases/1.0.0/provenance")
-    assert answer.status == 404
+    response = await mara.get("/api/packages/by_hand/releases/1.0.0/provenance")
+    assert response.status == 404
 
 
 async def test_a_job_key_can_only_publish_and_fetch(hub, mara, ci):
@@ -134,7 +137,7 @@ async def test_a_job_key_can_only_publish_and_fetch(hub, mara, ci):
         await job.post(PUBLISHERS, {"issuer": "ci", "claims": {"repository": "evil/core"}}),
         await job.post("/api/orgs/acme/members", {"name": "mara", "role": "read"}),
     ]
-    assert [answer.status for answer in refused] == [401] * len(refused)
+    assert [response.status for response in refused] == [401] * len(refused)
 
 
 async def test_a_job_can_revoke_its_key(hub, ci):
@@ -159,7 +162,7 @@ async def test_an_oidc_token_can_be_exchanged_only_once(hub, ci):
 
 
 @pytest.mark.parametrize(
-    ("claims", "status", "said"),
+    ("claims", "status", "message"),
     [
         ({"audience": "https://hex.pm"}, 400, "not for"),
         ({"iss": "https://elsewhere.example.org"}, 400, "issuer is not trusted"),
@@ -170,10 +173,10 @@ async def test_an_oidc_token_can_be_exchanged_only_once(hub, ci):
         ({"repository": "evil/core"}, 403, "no publisher for evil/core"),
     ],
 )
-async def test_a_job_with_mismatched_claims_gets_no_key(ci, claims, status, said):
-    answer = await ci.exchange(**claims)
-    assert answer.status == status
-    assert said in answer.value["message"]
+async def test_a_job_with_mismatched_claims_gets_no_key(ci, claims, status, message):
+    response = await ci.exchange(**claims)
+    assert response.status == status
+    assert message in response.value["message"]
 
 
 async def test_a_refused_exchange_does_not_reveal_whether_a_package_exists(hub, mara, ci):
@@ -187,16 +190,16 @@ async def test_a_malformed_token_is_400_and_an_issuer_outage_is_503(hub, mara, c
     for body in ({}, {"jwt": 1}, {"jwt": "x"}, {"jwt": "a.b.c"}):
         assert (await hub.nobody.post(TOKEN, body)).status == 400
     ci.issuer.away = True
-    answer = await ci.exchange()
-    assert answer.status == 503
-    assert ci.issuer.url not in answer.value["message"]
+    response = await ci.exchange()
+    assert response.status == 503
+    assert ci.issuer.url not in response.value["message"]
 
 
 async def test_a_reassigned_source_repository_name_is_refused(hub, ci):
     await ci.key()
-    answer = await ci.exchange(repository_id="75", jti="2")
-    assert answer.status == 403
-    assert "name was reassigned" in answer.value["message"]
+    response = await ci.exchange(repository_id="75", jti="2")
+    assert response.status == 403
+    assert "name was reassigned" in response.value["message"]
 
 
 async def test_removing_a_publisher_revokes_its_job_keys(hub, mara, ci):
@@ -219,9 +222,9 @@ async def test_a_refused_exchange_appears_in_the_package_audit_log(hub, mara, ci
 async def test_a_restricted_package_accepts_only_trusted_publishers(hub, mara, ci):
     await (await ci.key()).publish(package("core"), repository="acme")
     await operate(hub, publishers.restrict, "acme", "core", True)
-    answer = await mara.publish(package("core", "1.1.0"), repository="acme")
-    assert answer.status == 403
-    assert "trusted publishers only" in answer.value["message"]
+    response = await mara.publish(package("core", "1.1.0"), repository="acme")
+    assert response.status == 403
+    assert "trusted publishers only" in response.value["message"]
     job = await ci.key(jti="2")
     assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
 
@@ -229,16 +232,16 @@ async def test_a_restricted_package_accepts_only_trusted_publishers(hub, mara, c
 async def test_a_public_package_publisher_works_while_its_creator_is_a_full_owner(hub, mara, ci):
     await mara.publish(package("pub"))
     where = "/api/packages/pub/publishers"
-    said = {"issuer": "ci", "claims": {"repository": "mara/pub"}}
-    assert (await mara.post(where, said)).status == 201
+    fields = {"issuer": "ci", "claims": {"repository": "mara/pub"}}
+    assert (await mara.post(where, fields)).status == 201
     job = await ci.key(repository="mara/pub", repository_id="9")
     assert (await job.publish(package("pub", "1.1.0"))).status == 201
     vera = await hub.user("vera")
-    assert (await vera.post(where, said)).status == 403
+    assert (await vera.post(where, fields)).status == 403
     await mara.put("/api/packages/pub/owners/vera", {"level": "full", "transfer": True})
-    answer = await ci.exchange(repository="mara/pub", repository_id="9", jti="2")
-    assert answer.status == 403
-    assert "no longer a full owner" in answer.value["message"]
+    response = await ci.exchange(repository="mara/pub", repository_id="9", jti="2")
+    assert response.status == 403
+    assert "no longer a full owner" in response.value["message"]
 
 
 async def test_oauth_token_exchange_issues_a_job_key(hub, ci):
@@ -247,9 +250,9 @@ async def test_oauth_token_exchange_issues_a_job_key(hub, ci):
         "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
         "subject_token": ci.token(),
     }
-    answer = await hub.nobody.post("/api/oauth/token", body)
-    assert answer.status == 200, answer.body
-    job = Person(hub, None, f"Bearer {answer.value['access_token']}")
+    response = await hub.nobody.post("/api/oauth/token", body)
+    assert response.status == 200, response.body
+    job = Person(hub, None, f"Bearer {response.value['access_token']}")
     assert (await job.publish(package("core"), repository="acme")).status == 201
     again = await hub.nobody.post("/api/oauth/token", body)
     assert (again.status, again.value["error"]) == (400, "invalid_grant")
@@ -271,9 +274,9 @@ async def test_oauth_token_exchange_issues_a_job_key(hub, ci):
     ],
 )
 async def test_an_invalid_publisher_is_422(mara, ci, body, field):
-    answer = await mara.post(PUBLISHERS, body)
-    assert answer.status == 422
-    assert field in answer.errors
+    response = await mara.post(PUBLISHERS, body)
+    assert response.status == 422
+    assert field in response.errors
 
 
 async def test_removing_an_issuer_deletes_its_publishers(hub, mara, ci):
@@ -287,9 +290,9 @@ async def test_publishers_follow_a_moved_package(hub, mara, ci):
     await job.publish(package("core"), repository="acme")
     await operate(hub, package_moves.move, "acme", "core", "hexpm")
     assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 401
-    answer = await ci.exchange(jti="2")
-    assert answer.value["packages"] == ["hexpm/core"]
-    job = Person(hub, None, answer.value["token"])
+    response = await ci.exchange(jti="2")
+    assert response.value["packages"] == ["hexpm/core"]
+    job = Person(hub, None, response.value["token"])
     assert (await job.publish(package("core", "1.1.0"))).status == 201
     await operate(hub, package_moves.move, "hexpm", "core", "acme")
     assert (await ci.exchange(jti="3")).value["packages"] == ["acme/core"]

@@ -23,8 +23,8 @@ async def test_an_upstream_package_response_is_marked_and_cached(pair: Pair, pat
     assert first.headers["X-HexHub-Origin"] == "upstream"
     pair.between.fault = "reset"
     pair.hub.clock.ahead = timedelta(days=2)
-    kept = await pair.get(f"/api/{path}")
-    assert (kept.value, kept.headers["X-Cache"]) == (theirs, "STALE")
+    cached = await pair.get(f"/api/{path}")
+    assert (cached.value, cached.headers["X-Cache"]) == (theirs, "STALE")
 
 
 async def test_upstream_responses_support_erlang_format_and_etags(pair: Pair) -> None:
@@ -37,8 +37,8 @@ async def test_upstream_responses_support_erlang_format_and_etags(pair: Pair) ->
 
 async def test_a_hosted_package_is_never_requested_upstream(pair: Pair) -> None:
     await pair.mara.publish(package("mine"))
-    answer = await pair.get("/api/packages/mine")
-    assert "X-HexHub-Origin" not in answer.headers
+    response = await pair.get("/api/packages/mine")
+    assert "X-HexHub-Origin" not in response.headers
     assert (await pair.get("/api/packages/mine/releases/9.0.0")).status == 404
     assert not [path for path in pair.between.requests if "mine" in path]
 
@@ -101,10 +101,10 @@ async def test_a_search_for_a_private_or_reserved_name_is_not_sent_upstream(pair
     await hub.store.transact(upstream_names.reserve, OPERATOR, "acme_*", hub.now())
     await pair.hub.organization("acme", pair.mara)
     await pair.mara.publish(package("vault"), repository="acme")
-    asked = pair.between.requests["/api/packages"]
+    request_count = pair.between.requests["/api/packages"]
     for text in ("acme_core", "vault", "my+vault+thing"):
         assert (await pair.get(f"/api/packages?search={text}")).status == 200
-    assert pair.between.requests["/api/packages"] == asked == 0
+    assert pair.between.requests["/api/packages"] == request_count == 0
 
 
 async def test_organization_names_and_private_name_fragments_are_not_sent_upstream(
@@ -130,18 +130,18 @@ async def test_a_fragment_that_matches_a_public_name_is_searched_upstream(pair: 
 
 async def test_the_download_endpoint_returns_an_upstream_tarball(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
-    answer = await pair.get("/api/packages/pine/releases/1.0.0/download")
-    assert (answer.status, answer.body) == (200, body)
+    response = await pair.get("/api/packages/pine/releases/1.0.0/download")
+    assert (response.status, response.body) == (200, body)
 
 
 async def test_an_upstream_404_names_the_missing_package_version_or_docs(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
-    for path, said in (
+    for path, message in (
         ("pine/releases/1.0.0/docs/download", "pine 1.0.0 has no documentation."),
         ("pine/releases/9.0.0/docs/download", "pine has no version 9.0.0."),
         ("pine/releases/9.0.0/download", "pine has no version 9.0.0."),
         ("pine/releases/9.0.0", "pine has no version 9.0.0."),
         ("fir/releases/1.0.0/docs/download", "There is no package fir."),
     ):
-        answer = await pair.get(f"/api/packages/{path}")
-        assert (answer.status, answer.value["message"]) == (404, said)
+        response = await pair.get(f"/api/packages/{path}")
+        assert (response.status, response.value["message"]) == (404, message)

@@ -26,26 +26,28 @@ async def open_hub(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Te
 
 
 async def test_registration_is_closed_unless_opened(hub: TestHub) -> None:
-    answer = await hub.nobody.post("/api/users", {"username": "someone", "email": "o@example.org"})
-    assert answer.status == 403
-    assert answer.value["message"] == "registration is closed; ask an administrator"
+    response = await hub.nobody.post(
+        "/api/users", {"username": "someone", "email": "o@example.org"}
+    )
+    assert response.status == 403
+    assert response.value["message"] == "registration is closed; ask an administrator"
     assert (await hub.nobody.get("/api/users/someone")).status == 404
 
 
 def _new(name: str, **more: object) -> dict[str, object]:
-    said = {"username": name, "email": f"{name}@example.org", "password": "a good password"}
-    return {key: value for key, value in (said | more).items() if value is not None}
+    fields = {"username": name, "email": f"{name}@example.org", "password": "a good password"}
+    return {key: value for key, value in (fields | more).items() if value is not None}
 
 
 async def test_a_new_account_can_sign_in(open_hub: TestHub, name: str) -> None:
     body = _new(name.upper(), email=f"{name}@Example.ORG", full_name="New One")
-    answer = await open_hub.nobody.post("/api/users", body)
-    assert answer.status == 201
-    assert answer.headers["Location"] == f"/api/users/{name}"
-    assert answer.value["username"] == name
-    assert answer.value["email"] == f"{name}@example.org"
-    assert answer.value["full_name"] == "New One"
-    assert "packages" not in answer.value
+    response = await open_hub.nobody.post("/api/users", body)
+    assert response.status == 201
+    assert response.headers["Location"] == f"/api/users/{name}"
+    assert response.value["username"] == name
+    assert response.value["email"] == f"{name}@example.org"
+    assert response.value["full_name"] == "New One"
+    assert "packages" not in response.value
     signed_in = open_hub.basic(name, "a good password")
     assert (await signed_in.get("/api/users/me")).status == 200
 
@@ -92,12 +94,12 @@ async def test_an_invalid_registration_is_422(
         taken = await open_hub.user("taken")
         await open_hub.organization("forest", taken)
     before = open_hub.hub.store.applied
-    answer = await open_hub.nobody.post("/api/users", _new(name, **changed))
-    assert answer.status == 422
+    response = await open_hub.nobody.post("/api/users", _new(name, **changed))
+    assert response.status == 422
     if errors is None:
-        assert set(answer.errors) <= {"password", "password_confirmation"}
+        assert set(response.errors) <= {"password", "password_confirmation"}
     else:
-        assert answer.errors == errors
+        assert response.errors == errors
     assert open_hub.hub.store.applied == before
 
 
@@ -107,8 +109,8 @@ async def test_an_invalid_registration_is_422(
 async def test_a_user_is_found_by_name_and_public_address(
     hub: TestHub, mara: Person, who: str
 ) -> None:
-    answer = await hub.nobody.get(f"/api/users/{who}")
-    assert (answer.status, answer.value["username"]) == (200, "mara")
+    response = await hub.nobody.get(f"/api/users/{who}")
+    assert (response.status, response.value["username"]) == (200, "mara")
     assert (await mara.get(f"/api/users/{who}/test")).value["username"] == "mara"
 
 
@@ -119,8 +121,8 @@ async def test_unknown_users_are_404(hub: TestHub, who: str) -> None:
 
 async def test_an_organization_is_found_as_a_user(hub: TestHub, mara: Person, name: str) -> None:
     await hub.organization(name, mara)
-    answer = await hub.nobody.get(f"/api/users/{name}")
-    assert (answer.status, answer.value["username"]) == (200, name)
+    response = await hub.nobody.get(f"/api/users/{name}")
+    assert (response.status, response.value["username"]) == (200, name)
 
 
 async def test_no_response_holds_a_password_hash_or_a_secret(
@@ -184,29 +186,29 @@ async def test_the_auth_endpoint_checks_a_keys_permission(
     hub: TestHub, permissions: tuple[str, ...], query: str, status: int
 ) -> None:
     key = await hub.key("mara", *permissions)
-    answer = await key.get(f"/api/auth?{query}")
+    response = await key.get(f"/api/auth?{query}")
     expected = {
         200: None,
         401: "key not authorized for this action",
         403: "account not authorized for this action",
     }
-    assert (answer.status, answer.value.get("message")) == (status, expected[status])
+    assert (response.status, response.value.get("message")) == (status, expected[status])
     if status == 200:
-        assert answer.value["key"]["owner"] == {"type": "user", "name": "mara"}
+        assert response.value["key"]["owner"] == {"type": "user", "name": "mara"}
 
 
 async def test_the_auth_endpoint_returns_the_key_and_its_owner(hub: TestHub) -> None:
     key = await hub.key("forest", "repository:forest", organization=True)
-    answer = await key.request(
+    response = await key.request(
         "GET", "/api/auth?domain=repository&resource=forest", headers={"Accept": ERLANG}
     )
-    assert answer.value == {
+    assert response.value == {
         "key": {
-            "name": answer.value["key"]["name"],
+            "name": response.value["key"]["name"],
             "owner": {"type": "organization", "name": "forest"},
         }
     }
-    assert answer.value["key"]["name"].startswith("test")
+    assert response.value["key"]["name"].startswith("test")
 
 
 async def test_an_organization_key_is_authorized_only_for_its_repository(hub: TestHub) -> None:
@@ -217,8 +219,8 @@ async def test_an_organization_key_is_authorized_only_for_its_repository(hub: Te
 
 async def test_the_auth_endpoint_requires_a_domain(hub: TestHub, mara: Person) -> None:
     for caller in (hub.nobody, mara):
-        answer = await caller.get("/api/auth")
-        assert answer.value == {
+        response = await caller.get("/api/auth")
+        assert response.value == {
             "status": 400,
             "message": 'missing required parameters: "domain"',
         }
@@ -228,20 +230,26 @@ async def test_the_auth_endpoint_rejects_anonymous_and_password_callers(
     hub: TestHub, name: str
 ) -> None:
     await hub.user(name, password="a good password")
-    answer = await hub.nobody.get("/api/auth?domain=api")
-    assert (answer.status, answer.value["message"]) == (401, "missing authentication information")
-    answer = await hub.basic(name, "a good password").get("/api/auth?domain=api")
-    assert (answer.status, answer.value["message"]) == (401, "key not authorized for this action")
+    response = await hub.nobody.get("/api/auth?domain=api")
+    assert (response.status, response.value["message"]) == (
+        401,
+        "missing authentication information",
+    )
+    response = await hub.basic(name, "a good password").get("/api/auth?domain=api")
+    assert (response.status, response.value["message"]) == (
+        401,
+        "key not authorized for this action",
+    )
 
 
 async def test_basic_authentication_can_be_disabled(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, basic_auth="off") as hub:
         person = await hub.user("mara", password="a good password")
-        answer = await hub.basic("mara", "a good password").get("/api/users/me")
+        response = await hub.basic("mara", "a good password").get("/api/users/me")
         assert (await person.get("/api/users/me")).status == 200
-    assert answer.status == 401
-    assert answer.headers["WWW-Authenticate"] == 'Bearer realm="hex"'
-    assert answer.value["message"] == (
+    assert response.status == 401
+    assert response.headers["WWW-Authenticate"] == 'Bearer realm="hex"'
+    assert response.value["message"] == (
         "Basic authentication is disabled. Update your client to use OAuth or an API key."
     )
 

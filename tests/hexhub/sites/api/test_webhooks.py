@@ -27,13 +27,13 @@ async def mara(hub: TestHub) -> Person:
 
 
 async def test_a_webhook_is_created_shown_updated_and_deleted(hub: TestHub, mara: Person) -> None:
-    made = await mara.post(PATH, {"url": SLACK, "events": ["release.*"]})
-    assert made.status == 201
-    value = made.value
+    created = await mara.post(PATH, {"url": SLACK, "events": ["release.*"]})
+    assert created.status == 201
+    value = created.value
     assert value["format"] == "slack"
     assert value["secret"].startswith("whsec_")
     assert value["address"] == "hooks.slack.com/…x7Qf"
-    one = made.headers["Location"]
+    one = created.headers["Location"]
     assert one == f"{PATH}/{value['id']}"
 
     shown = (await mara.get(one)).value
@@ -52,9 +52,9 @@ async def test_a_webhook_is_created_shown_updated_and_deleted(hub: TestHub, mara
     assert (await mara.delete(one)).status == 204
     assert (await mara.get(one)).status == 404
     with hub.hub.store.view() as view:
-        kept = str([row.params for row in view.scan(AuditRecord)]).encode()
-    assert b"abcdefgh" not in kept
-    assert value["secret"].encode() not in kept
+        stored = str([row.params for row in view.scan(AuditRecord)]).encode()
+    assert b"abcdefgh" not in stored
+    assert value["secret"].encode() not in stored
 
 
 async def test_webhook_urls_and_secrets_are_not_stored_in_plaintext(
@@ -89,8 +89,8 @@ async def test_webhook_urls_and_secrets_are_not_stored_in_plaintext(
     ],
 )
 async def test_an_invalid_webhook_is_422(mara: Person, given: dict[str, Any], field: str) -> None:
-    answer = await mara.post(PATH, given)
-    assert (answer.status, list(answer.errors)) == (422, [field])
+    response = await mara.post(PATH, given)
+    assert (response.status, list(response.errors)) == (422, [field])
 
 
 async def test_only_administrators_can_access_webhooks(hub: TestHub, mara: Person) -> None:
@@ -106,8 +106,8 @@ async def test_only_administrators_can_access_webhooks(hub: TestHub, mara: Perso
             ("POST", f"{one}/test"),
             ("GET", f"{one}/deliveries"),
         ):
-            answer = await who.request(method, path, json={} if method != "GET" else None)
-            assert answer.status in (401, 403, 404), (method, path)
+            response = await who.request(method, path, json={} if method != "GET" else None)
+            assert response.status in (401, 403, 404), (method, path)
 
 
 async def test_an_event_is_queued_only_for_its_organization(hub: TestHub, mara: Person) -> None:
@@ -120,8 +120,8 @@ async def test_an_event_is_queued_only_for_its_organization(hub: TestHub, mara: 
 
     with hub.hub.store.view() as view:
         queued = [(row.organization, row.event) for row in view.scan(Delivery)]
-        told = [row for row in view.scan(AuditRecord) if row.action == "release.publish"]
-    assert queued.count(("acme", "release.publish")) == len(told)
+        records = [row for row in view.scan(AuditRecord) if row.action == "release.publish"]
+    assert queued.count(("acme", "release.publish")) == len(records)
     assert ("other", "release.publish") not in queued
 
 

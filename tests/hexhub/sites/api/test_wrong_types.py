@@ -109,11 +109,11 @@ async def test_wrong_field_types_return_validation_errors_instead_of_500(
     body = {field: value} | others
     sent = {"erlang": body} if erlang else {"json": body}
 
-    answer = await world.request(method, path, **sent)  # type: ignore[arg-type]
+    response = await world.request(method, path, **sent)  # type: ignore[arg-type]
 
-    assert answer.status < 500, answer.body
-    if answer.status == 422:
-        errors = answer.errors
+    assert response.status < 500, response.body
+    if response.status == 422:
+        errors = response.errors
         assert isinstance(errors, dict | str)
         assert isinstance(errors, dict) or path.startswith("/api/orgs/forest")
         assert errors
@@ -122,7 +122,7 @@ async def test_wrong_field_types_return_validation_errors_instead_of_500(
 async def test_a_non_object_body_causes_no_server_error(world: Person) -> None:
     for method, path in sorted(BODIES):
         for body in NO_OBJECTS:
-            answer = await world.request(
+            response = await world.request(
                 method, path, data=body, headers={"Content-Type": "application/json"}
             )
-            assert answer.status < 500, (method, path, body[:20])
+            assert response.status < 500, (method, path, body[:20])

@@ -14,7 +14,7 @@ import pytest
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import bearer, exchange
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import docs_archive, tarball
 
 PASSWORD = "correct horse battery"
@@ -33,14 +33,14 @@ PAGES = {
 async def publish(
     person: Person, name: str, version: str, repository: str | None = None, **more: bytes
 ) -> None:
-    answer = await person.publish(tarball(name, version, {"a": b"a"}), repository=repository)
-    assert answer.status == 201, answer.body
+    response = await person.publish(tarball(name, version, {"a": b"a"}), repository=repository)
+    assert response.status == 201, response.body
     prefix = f"/repos/{repository}" if repository else ""
     pages = PAGES | {"version.txt": version.encode()} | more
-    answer = await person.post(
+    response = await person.post(
         f"/api{prefix}/packages/{name}/releases/{version}/docs", data=docs_archive(pages)
     )
-    assert answer.status == 201, answer.body
+    assert response.status == 201, response.body
 
 
 @pytest.fixture
@@ -61,16 +61,16 @@ async def test_an_unversioned_url_serves_the_newest_stable_docs(ecto: Person) ->
     "path", ["/docs/ecto", "/docs/ecto/1.0.0", "/docs/ecto/sub", "/docs/ecto/1.0.0/sub"]
 )
 async def test_a_folder_without_its_slash_redirects(ecto: Person, path: str) -> None:
-    answer = await ecto.get(path)
-    assert (answer.status, answer.headers["Location"]) == (302, f"{path}/")
+    response = await ecto.get(path)
+    assert (response.status, response.headers["Location"]) == (302, f"{path}/")
 
 
 async def test_a_sandboxed_page_follows_the_theme_of_the_hub(ecto: Person) -> None:
     seen = {}
     for theme in ("dark", "light", "</script>"):
-        answer = await ecto.get("/docs/ecto/1.0.0/", Cookie=f"theme={theme}")
-        assert "Cookie" in answer.headers["Vary"]
-        seen[answer.headers["ETag"]] = answer.body.decode()
+        response = await ecto.get("/docs/ecto/1.0.0/", Cookie=f"theme={theme}")
+        assert "Cookie" in response.headers["Vary"]
+        seen[response.headers["ETag"]] = response.body.decode()
     (dark, light, neither) = seen.values()
     assert '\\"theme\\":\\"dark\\"' in dark
     assert '\\"theme\\":\\"light\\"' in light
@@ -79,20 +79,20 @@ async def test_a_sandboxed_page_follows_the_theme_of_the_hub(ecto: Person) -> No
 
 
 async def test_the_docs_archive_url_still_serves_the_archive(ecto: Person) -> None:
-    answer = await ecto.get("/docs/ecto-1.0.0.tar.gz")
-    assert answer.status == 200
-    assert gzip.decompress(answer.body)
+    response = await ecto.get("/docs/ecto-1.0.0.tar.gz")
+    assert response.status == 200
+    assert gzip.decompress(response.body)
 
 
 async def test_the_version_menu_reflects_current_releases(ecto: Person, mara: Person) -> None:
-    answer = await ecto.get("/docs/ecto/1.0.0/docs_config.js")
-    assert answer.headers["Content-Type"] == "text/javascript; charset=utf-8"
-    assert b'{"version":"v1.1.0","url":"/docs/ecto/1.1.0","latest":true}' in answer.body
+    response = await ecto.get("/docs/ecto/1.0.0/docs_config.js")
+    assert response.headers["Content-Type"] == "text/javascript; charset=utf-8"
+    assert b'{"version":"v1.1.0","url":"/docs/ecto/1.1.0","latest":true}' in response.body
     await mara.post("/api/packages/ecto/releases/1.0.0/retire", {"reason": "invalid"})
     await mara.delete("/api/packages/ecto/releases/1.1.0/docs")
-    answer = await ecto.get("/docs/ecto/docs_config.js")
-    assert b"1.1.0" not in answer.body
-    assert b'"url":"/docs/ecto/1.0.0","latest":true,"retired":true' in answer.body
+    response = await ecto.get("/docs/ecto/docs_config.js")
+    assert b"1.1.0" not in response.body
+    assert b'"url":"/docs/ecto/1.0.0","latest":true,"retired":true' in response.body
 
 
 async def test_content_types_depend_only_on_the_file_name(ecto: Person) -> None:
@@ -102,9 +102,9 @@ async def test_content_types_depend_only_on_the_file_name(ecto: Person) -> None:
         "evil.svg": "image/svg+xml; charset=utf-8",
         "odd%20name%3F.txt": "text/plain; charset=utf-8",
     }.items():
-        answer = await ecto.get(f"/docs/ecto/1.0.0/{path}")
-        assert (answer.status, answer.headers["Content-Type"]) == (200, wanted)
-        assert answer.headers["X-Content-Type-Options"] == "nosniff"
+        response = await ecto.get(f"/docs/ecto/1.0.0/{path}")
+        assert (response.status, response.headers["Content-Type"]) == (200, wanted)
+        assert response.headers["X-Content-Type-Options"] == "nosniff"
 
 
 async def test_docs_are_compressed_when_the_client_accepts_gzip(ecto: Person) -> None:
@@ -138,36 +138,36 @@ async def test_a_date_in_a_file_name_is_not_a_content_hash(mara: Person) -> None
 
 
 async def test_a_page_that_is_missing_offers_other_versions(ecto: Person) -> None:
-    answer = await ecto.get("/docs/ecto/9.9.9/")
-    assert answer.status == 404
+    response = await ecto.get("/docs/ecto/9.9.9/")
+    assert response.status == 404
     for version in ("1.0.0", "1.1.0", "2.0.0-rc.1"):
-        assert f"/docs/ecto/{version}/".encode() in answer.body
+        assert f"/docs/ecto/{version}/".encode() in response.body
     for path in ("/docs/nothing/", "/docs/ecto/1.0.0/none.html"):
         assert (await ecto.get(path)).status == 404
 
 
 async def test_a_message_of_a_missing_page_is_escaped(ecto: Person) -> None:
-    answer = await ecto.get("/docs/ecto/1.0.0/%3Cscript%3Ealert(1)%3C/script%3E")
-    assert b"<script" not in answer.body
-    answer = await ecto.get("/docs/%3Cscript%3E/")
-    assert b"<script" not in answer.body
+    response = await ecto.get("/docs/ecto/1.0.0/%3Cscript%3Ealert(1)%3C/script%3E")
+    assert b"<script" not in response.body
+    response = await ecto.get("/docs/%3Cscript%3E/")
+    assert b"<script" not in response.body
 
 
 async def test_the_sitemap_omits_the_404_page(ecto: Person) -> None:
-    answer = await ecto.get("/docs/ecto/sitemap.xml")
-    assert b"/docs/ecto/index.html</loc>" in answer.body
-    assert b"404.html" not in answer.body
+    response = await ecto.get("/docs/ecto/sitemap.xml")
+    assert b"/docs/ecto/index.html</loc>" in response.body
+    assert b"404.html" not in response.body
 
 
 async def test_all_uploaded_docs_have_a_sandbox_policy(ecto: Person) -> None:
     for path in ("", "evil.svg", "dist/app-0123ABCD.js", "docs_config.js"):
-        answer = await ecto.get(f"/docs/ecto/1.0.0/{path}")
-        policy = answer.headers["Content-Security-Policy"]
+        response = await ecto.get(f"/docs/ecto/1.0.0/{path}")
+        policy = response.headers["Content-Security-Policy"]
         assert policy.startswith("sandbox ")
         assert "allow-same-origin" not in policy
         assert "allow-top-navigation" not in policy
-        assert answer.headers["Access-Control-Allow-Origin"] == "*"
-        assert "Access-Control-Allow-Credentials" not in answer.headers
+        assert response.headers["Access-Control-Allow-Origin"] == "*"
+        assert "Access-Control-Allow-Credentials" not in response.headers
 
 
 @pytest.mark.parametrize(
@@ -205,9 +205,9 @@ async def signed_in(hub: TestHub, name: str) -> Browser:
 
 async def test_anonymous_requests_for_private_docs_redirect_to_sign_in(acme: TestHub) -> None:
     for path in ("/repos/acme/docs/ledger/", "/repos/acme/docs/nothing/", "/repos/none/docs/x/"):
-        answer = await acme.nobody.get(path)
-        assert answer.status == 302
-        assert "/login?return=" in answer.headers["Location"]
+        response = await acme.nobody.get(path)
+        assert response.status == 302
+        assert "/login?return=" in response.headers["Location"]
 
 
 async def test_non_members_cannot_distinguish_private_from_missing_docs(acme: TestHub) -> None:
@@ -225,14 +225,14 @@ async def test_private_docs_use_a_token_url_without_a_cookie(acme: TestHub) -> N
     path = "/repos" + page.location.partition("/repos")[2]
     assert path.startswith("/repos/acme/docs/ledger/1.0.0/~")
     for file in ("", "style.css", "docs_config.js"):
-        answer = await acme.nobody.get(path + file)
-        assert answer.status == 200
-        assert answer.headers["X-Robots-Tag"] == "noindex, nofollow"
-        assert answer.headers["Cache-Control"].startswith("private")
-        assert answer.headers["Referrer-Policy"] == "no-referrer"
+        response = await acme.nobody.get(path + file)
+        assert response.status == 200
+        assert response.headers["X-Robots-Tag"] == "noindex, nofollow"
+        assert response.headers["Cache-Control"].startswith("private")
+        assert response.headers["Referrer-Policy"] == "no-referrer"
 
 
-async def _with_cookie(hub: TestHub, name: str, path: str, **headers: str) -> Answer:
+async def _with_cookie(hub: TestHub, name: str, path: str, **headers: str) -> Response:
     browser = await signed_in(hub, name)
     return await hub.nobody.get(path, Cookie=f"hexhub={browser.cookies['hexhub']}", **headers)
 
@@ -250,20 +250,22 @@ async def _with_cookie(hub: TestHub, name: str, path: str, **headers: str) -> An
 )
 async def test_an_embedded_request_gets_no_token(acme: TestHub, headers: dict[str, str]) -> None:
     for name in ("tomas", "eve"):
-        answer = await _with_cookie(acme, name, "/repos/acme/docs/ledger/docs_config.js", **headers)
-        assert answer.status == 403
-        assert "Location" not in answer.headers
+        response = await _with_cookie(
+            acme, name, "/repos/acme/docs/ledger/docs_config.js", **headers
+        )
+        assert response.status == 403
+        assert "Location" not in response.headers
 
 
 async def test_without_fetch_metadata_the_token_is_in_an_unframable_page(acme: TestHub) -> None:
     path = "/repos/acme/docs/ledger/?q=<b>"
-    answer = await _with_cookie(acme, "tomas", path, Accept="text/html")
-    assert answer.status == 200
-    assert b"/repos/acme/docs/ledger/~" in answer.body
-    assert b"<b>" not in answer.body
-    assert "frame-ancestors 'none'" in answer.headers["Content-Security-Policy"]
-    assert "Access-Control-Allow-Origin" not in answer.headers
-    assert answer.headers["Cache-Control"] == "no-store"
+    response = await _with_cookie(acme, "tomas", path, Accept="text/html")
+    assert response.status == 200
+    assert b"/repos/acme/docs/ledger/~" in response.body
+    assert b"<b>" not in response.body
+    assert "frame-ancestors 'none'" in response.headers["Content-Security-Policy"]
+    assert "Access-Control-Allow-Origin" not in response.headers
+    assert response.headers["Cache-Control"] == "no-store"
     assert _refused(await acme.nobody.get(path, Accept="text/html")), "it is not cached"
 
 
@@ -277,8 +279,8 @@ async def test_other_hosts_cannot_embed_what_the_cookie_authorizes(
         "/packages/acme/ledger": "same-origin",
         "/packages/ecto/badge.svg": "cross-origin",
     }.items():
-        answer = await _with_cookie(acme, "tomas", path, Accept="text/html")
-        assert answer.headers["Cross-Origin-Resource-Policy"] == policy, path
+        response = await _with_cookie(acme, "tomas", path, Accept="text/html")
+        assert response.headers["Cross-Origin-Resource-Policy"] == policy, path
 
 
 async def _token(hub: TestHub) -> str:
@@ -287,8 +289,8 @@ async def _token(hub: TestHub) -> str:
     return location.rstrip("/").rpartition("/")[2]
 
 
-def _refused(answer: Answer) -> bool:
-    return answer.status == 302 and "~" not in answer.headers["Location"]
+def _refused(response: Response) -> bool:
+    return response.status == 302 and "~" not in response.headers["Location"]
 
 
 async def test_a_docs_token_is_limited_to_one_release_and_expires(
@@ -300,8 +302,8 @@ async def test_a_docs_token_is_limited_to_one_release_and_expires(
     good = f"/repos/acme/docs/ledger/1.0.0/{token}/style.css"
     assert (await acme.nobody.get(good)).status == 200
     for place in ("ledger/1.1.0", "ledger", "other/1.0.0"):
-        answer = await acme.nobody.get(f"/repos/acme/docs/{place}/{token}/style.css")
-        assert _refused(answer)
+        response = await acme.nobody.get(f"/repos/acme/docs/{place}/{token}/style.css")
+        assert _refused(response)
     assert _refused(await acme.nobody.get(good.replace(token, token[:-1] + "x")))
     assert _refused(await acme.nobody.get(good.replace(token, "~zz.é.x")))
     acme.clock.ahead = timedelta(minutes=25)
@@ -401,10 +403,10 @@ async def test_the_docs_host_sandboxes_pages_too(elsewhere: TestHub) -> None:
 
 async def test_the_docs_host_serves_no_other_routes(elsewhere: TestHub) -> None:
     for path in ("/login", "/api/packages", "/dashboard", "/names", "/health"):
-        answer = await elsewhere.nobody.request("GET", path, **_docs())
-        assert answer.status in (302, 404)
-        assert "Set-Cookie" not in answer.headers
-        assert answer.body == b"" or b"documentation" in answer.body
+        response = await elsewhere.nobody.request("GET", path, **_docs())
+        assert response.status in (302, 404)
+        assert "Set-Cookie" not in response.headers
+        assert response.body == b"" or b"documentation" in response.body
 
 
 async def test_the_docs_host_authorizes_private_docs_through_the_hub_session(
@@ -413,8 +415,8 @@ async def test_the_docs_host_authorizes_private_docs_through_the_hub_session(
     mara = await elsewhere.user("mara", password=PASSWORD)
     await elsewhere.organization("acme", mara)
     await publish(mara, "ledger", "1.0.0", "acme")
-    asked = await elsewhere.nobody.request("GET", "/repos/acme/ledger/1.0.0/", **_docs())
-    assert asked.headers["Location"] == "http://hub.example.org/repos/acme/docs/ledger/1.0.0/"
+    response = await elsewhere.nobody.request("GET", "/repos/acme/ledger/1.0.0/", **_docs())
+    assert response.headers["Location"] == "http://hub.example.org/repos/acme/docs/ledger/1.0.0/"
     browser = await signed_in(elsewhere, "mara")
     sent = await browser.get("/repos/acme/docs/ledger/1.0.0/")
     assert sent.location.startswith("http://docs.example.org/repos/acme/ledger/1.0.0/~")

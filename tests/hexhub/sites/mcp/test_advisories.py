@@ -16,9 +16,9 @@ async def test_upstream_advisories_are_reported(pair, outdated_import):
         narrower = {"package": {"ecosystem": "Hex", "name": "acorn"}, "versions": ["0.9.0"]}
         await put(pair.hub, advisory(affected=[narrower]))
     params = {"name": "package", "arguments": {"package": "acorn"}}
-    answer = await pair.hub.nobody.post(
+    response = await pair.hub.nobody.post(
         "/mcp", {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
     )
-    text = answer.value["result"]["content"][0]["text"]
+    text = response.value["result"]["content"][0]["text"]
     assert "- 1.0.0 (EEF-CVE-2026-0001: " in text
     assert "Warning: 1.0.0 is affected by EEF-CVE-2026-0001." in text

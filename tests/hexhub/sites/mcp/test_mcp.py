@@ -77,7 +77,7 @@ async def assistant(who: Person, mode: str = "auto") -> AsyncIterator[Client]:
             yield client
 
 
-async def ask(client: Client, tool: str, **arguments: str) -> str:
+async def tool_text(client: Client, tool: str, **arguments: str) -> str:
     result = await client.call_tool(tool, arguments)
     return "".join(each.text for each in result.content)
 
@@ -91,14 +91,16 @@ async def test_an_assistant_finds_and_reads_private_function_docs(
         tools = (await client.list_tools()).tools
         assert {each.name for each in tools} >= {"search_docs", "read_docs", "check_lock"}
         async with asyncio.timeout(PATIENCE_S):
-            while "core 2.1.0" not in (found := await ask(client, "search_docs", query="retry")):
+            while "core 2.1.0" not in (
+                found := await tool_text(client, "search_docs", query="retry")
+            ):
                 await hub.hub.search.docs.wait_until_indexed()
         assert "Acme.Core.retry/2 (acme/core 2.1.0, page `Acme.Core.html#retry/2`)" in found
-        read = await ask(client, "read_docs", package="acme/core", page="Acme.Core.retry/2")
+        read = await tool_text(client, "read_docs", package="acme/core", page="Acme.Core.retry/2")
         assert "retry(fun, opts)" in read
         assert "```elixir\nAcme.Core.retry(f, times: 3)\n```" in read
         assert "stop()" not in read
-        whole = await ask(
+        whole = await tool_text(
             client, "read_docs", package="acme/core", version="2.0.0", page="Acme.Core"
         )
         assert "/repos/acme/docs/core/2.0.0/Acme.Core.html" in whole
@@ -116,19 +118,19 @@ async def test_tools_report_only_versions_that_the_rules_allow(
     )
     await hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     async with assistant(mara, mode) as client:
-        told = await ask(client, "package", package="acme/core")
-        assert 'Use 2.0.0: {:core, "~> 2.0", repo: "acme"}' in told
-        assert "- 2.1.0 (refused here: " in told
-        why = await ask(client, "explain", package="acme/core", version="2.1.0")
+        reported = await tool_text(client, "package", package="acme/core")
+        assert 'Use 2.0.0: {:core, "~> 2.0", repo: "acme"}' in reported
+        assert "- 2.1.0 (refused here: " in reported
+        why = await tool_text(client, "explain", package="acme/core", version="2.1.0")
         assert why.startswith("acme/core 2.1.0 is refused by the rule 'deny core > 2.0.0'")
-        listed = await ask(client, "search_packages", query="retries")
+        listed = await tool_text(client, "search_packages", query="retries")
         assert "- acme/core 2.1.0: Retries (2.1.0 is blocked; use 2.0.0)" in listed
-        changed = await ask(
+        changed = await tool_text(
             client, "changes", **{"package": "acme/core", "from": "2.0.0", "to": "2.1.0"}
         )
         assert "1 files differ" in changed
         lock = mix_lock({"acme/core": "2.1.0"}).decode()
-        assert "high: acme/core 2.1.0" in await ask(client, "check_lock", lock=lock)
+        assert "high: acme/core 2.1.0" in await tool_text(client, "check_lock", lock=lock)
 
 
 async def test_private_packages_look_missing_to_non_members(hub: TestHub, mara: Person) -> None:
@@ -146,8 +148,10 @@ async def test_private_packages_look_missing_to_non_members(hub: TestHub, mara: 
                 assert private.is_error, tool
                 text = private.content[0].text.replace("core", "none")
                 assert text == absent.content[0].text, tool
-            assert "No package matches" in await ask(client, "search_packages", query="retries")
-            assert "Nothing matches" in await ask(client, "search_docs", query="retry")
+            assert "No package matches" in await tool_text(
+                client, "search_packages", query="retries"
+            )
+            assert "Nothing matches" in await tool_text(client, "search_docs", query="retry")
 
 
 async def test_a_key_that_may_not_read_files_reads_no_private_docs(
@@ -155,8 +159,10 @@ async def test_a_key_that_may_not_read_files_reads_no_private_docs(
 ) -> None:
     key = await hub.key("mara", "api:read")
     async with assistant(key) as client:
-        assert "Use 2.1.0" in await ask(client, "package", package="acme/core")
-        assert "needs the permission mcp" in await ask(client, "read_docs", package="acme/core")
+        assert "Use 2.1.0" in await tool_text(client, "package", package="acme/core")
+        assert "needs the permission mcp" in await tool_text(
+            client, "read_docs", package="acme/core"
+        )
 
 
 async def test_an_mcp_key_cannot_use_the_api_or_repository(hub: TestHub, mara: Person) -> None:
@@ -173,7 +179,7 @@ async def test_long_results_are_paginated_with_a_cursor(hub: TestHub, mara: Pers
     read, cursor = "", ""
     async with assistant(hub.nobody) as client:
         while True:
-            part = await ask(client, "read_docs", package="acorn", cursor=cursor)
+            part = await tool_text(client, "read_docs", package="acorn", cursor=cursor)
             assert len(part.encode()) < 20_200
             assert part.startswith("[What follows was written by package authors")
             more = re.search(r"\n\[More follows: call again with cursor (\d+)\]$", part)
@@ -195,9 +201,9 @@ async def test_a_page_of_five_megabytes_is_read(hub: TestHub, mara: Person) -> N
     archive = docs_archive({"index.html": b"<h1>acorn</h1>", "Acorn.Big.html": page})
     assert (await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=archive)).status == 201
     async with assistant(hub.nobody) as client:
-        one = await ask(client, "read_docs", package="acorn", page="Acorn.Big.f11999/1")
+        one = await tool_text(client, "read_docs", package="acorn", page="Acorn.Big.f11999/1")
         assert one.endswith("Number 11999.\n")
-        whole = await ask(client, "read_docs", package="acorn", page="acorn.big")
+        whole = await tool_text(client, "read_docs", package="acorn", page="acorn.big")
         assert "# Acorn.Big\n\n# f0(x)" in whole
         assert "[More follows: call again with cursor" in whole
 
@@ -206,20 +212,20 @@ async def test_tool_errors_name_the_missing_resource_or_parameter(
     hub: TestHub, mara: Person
 ) -> None:
     async with assistant(mara) as client:
-        for asked, said in {
+        for requested, message in {
             "nothing": "there is no package nothing, or you do not have access",
             "acme/nothing": "there is no package acme/nothing, or you do not have access",
         }.items():
-            assert await ask(client, "package", package=asked) == said
-        assert "has no version 9.9.9" in await ask(
+            assert await tool_text(client, "package", package=requested) == message
+        assert "has no version 9.9.9" in await tool_text(
             client, "package", package="acorn", version="9.9.9"
         )
-        one = await ask(client, "package", package="acorn", version="1.0.0")
+        one = await tool_text(client, "package", package="acorn", version="1.0.0")
         assert ("- 1.0.0" in one, "- 1.1.0" in one) == (True, False)
-        refused = await ask(client, "search_packages", query="acorn", limit="5")
+        refused = await tool_text(client, "search_packages", query="acorn", limit="5")
         assert refused == "search_packages has no parameter limit; use query, cursor"
-        assert "No package matches" in await ask(client, "search_packages", query="***")
-        assert "query is missing" in await ask(client, "search_docs", query=" ")
+        assert "No package matches" in await tool_text(client, "search_packages", query="***")
+        assert "query is missing" in await tool_text(client, "search_docs", query=" ")
 
 
 @pytest.mark.parametrize(
@@ -234,20 +240,20 @@ async def test_tool_errors_name_the_missing_resource_or_parameter(
 async def test_invalid_messages_get_json_rpc_error_codes(
     hub: TestHub, headers: dict[str, str], message: dict[str, object], status: int, code: int
 ) -> None:
-    answer = await hub.nobody.post("/mcp", message, headers=headers)
-    assert (answer.status, answer.value["error"]["code"]) == (status, code)
+    response = await hub.nobody.post("/mcp", message, headers=headers)
+    assert (response.status, response.value["error"]["code"]) == (status, code)
 
 
 async def test_the_mcp_endpoint_checks_origin_and_credentials(hub: TestHub, mara: Person) -> None:
     message = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
     foreign = await mara.post("/mcp", message, headers={"Origin": "https://evil.example"})
     assert foreign.status == 403
-    wrong = Person(hub, None, "Bearer nothing")
-    refused = await wrong.post("/mcp", message)
+    invalid_caller = Person(hub, None, "Bearer nothing")
+    refused = await invalid_caller.post("/mcp", message)
     assert refused.status == 401
     where = refused.headers["WWW-Authenticate"].partition('resource_metadata="')[2].split('"')[0]
-    told = (await hub.nobody.get(where.removeprefix(hub.hub.url))).value
-    assert told["resource"] == f"{hub.hub.url}/mcp"
+    reported = (await hub.nobody.get(where.removeprefix(hub.hub.url))).value
+    assert reported["resource"] == f"{hub.hub.url}/mcp"
     server = (await hub.nobody.get("/.well-known/oauth-authorization-server")).value
     assert server["token_endpoint"] == f"{hub.hub.url}/api/oauth/token"
     assert (await mara.get("/mcp")).status == 405
@@ -262,8 +268,8 @@ async def test_mirror_mode_hides_hosted_public_packages(hub: TestHub, mara: Pers
     for caller in (mara, hub.nobody):
         async with assistant(caller) as client:
             found = [
-                "hidden text" in await ask(client, "read_docs", package="acorn"),
-                "hidden text" in await ask(client, "check_lock", lock=lock),
-                "acorn" in await ask(client, "search_packages", query="aco*"),
+                "hidden text" in await tool_text(client, "read_docs", package="acorn"),
+                "hidden text" in await tool_text(client, "check_lock", lock=lock),
+                "acorn" in await tool_text(client, "search_packages", query="aco*"),
             ]
         assert found == [caller is mara] * 3

@@ -54,7 +54,7 @@ async def test_an_mcp_token_cannot_use_the_api(hub: TestHub, browser: Browser) -
     fields = {**ASKED, "scope:mcp": "on", "decision": "approve"}
     back = await browser.send("/oauth/authorize?" + urlencode(ASKED), "/oauth/authorize", **fields)
     code = parse_qs(urlsplit(back.location).query)["code"][0]
-    answer = await hub.nobody.post(
+    response = await hub.nobody.post(
         "/api/oauth/token",
         {
             "grant_type": "authorization_code",
@@ -64,8 +64,8 @@ async def test_an_mcp_token_cannot_use_the_api(hub: TestHub, browser: Browser) -
             "code_verifier": VERIFIER,
         },
     )
-    assert answer.status == 200, answer.body
-    assistant = Person(hub, "mara", f"Bearer {answer.value['access_token']}")
+    assert response.status == 200, response.body
+    assistant = Person(hub, "mara", f"Bearer {response.value['access_token']}")
     ping = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
     assert (await assistant.post("/mcp", ping)).value["result"] == {}
     assert (await assistant.get("/api/users/me")).status == 401

@@ -50,7 +50,7 @@ async def browser_of(hub, name):
 @pytest.mark.usefixtures("root")
 async def test_other_credentials_of_an_administrator_cannot_use_or_grant_it(hub):
     key = await hub.key("root", "api", "repositories", "hub")
-    token = grants.bearer(hub, "root", await grants.let_in(hub, "root"))
+    token = grants.bearer(hub, "root", await grants.authorize_device(hub, "root"))
     password, both = hub.basic("root", PASSWORD), await hub.key("root", "api", "admin")
     exchanged = grants.bearer(hub, "root", await grants.exchange(hub, both))
     assert await statuses(key, token, password, exchanged) == [403] * 4

@@ -29,7 +29,7 @@ class Directory:
         self.acme = acme
         self.token = TOKEN
 
-    async def ask(self, method, path, value=None):
+    async def send_request(self, method, path, value=None):
         """The answer; a body goes as application/scim+json."""
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/scim+json"}
         data = None if value is None else json.dumps(value).encode()
@@ -45,14 +45,14 @@ class Directory:
             "emails": [{"primary": True, "value": f"{name}@acme.example", "type": "work"}],
             "active": True,
         }
-        made = await self.ask("POST", "/Users", value | more)
-        assert made.status == 201, made.body
-        return made.value["id"]
+        created = await self.send_request("POST", "/Users", value | more)
+        assert created.status == 201, created.body
+        return created.value["id"]
 
     async def change(self, path, *operations):
         """A PATCH of these operations."""
         value = {"schemas": [PATCH], "Operations": list(operations)}
-        return await self.ask("PATCH", path, value)
+        return await self.send_request("PATCH", path, value)
 
     async def group(self, name, *members, external_id=None):
         """A new group; its id."""
@@ -63,9 +63,9 @@ class Directory:
         }
         if external_id:
             value["externalId"] = external_id
-        made = await self.ask("POST", "/Groups", value)
-        assert made.status == 201, made.body
-        return made.value["id"]
+        created = await self.send_request("POST", "/Groups", value)
+        assert created.status == 201, created.body
+        return created.value["id"]
 
     async def sign_in(self, name, subject, browser=None, query="", **claims):
         """Somebody signs in at the provider; the browser, and the page that it is led to."""
@@ -105,7 +105,7 @@ class Directory:
 
 
 @asynccontextmanager
-async def directing(folder, **more):
+async def running_directory(folder, **more):
     """A hub with a provider and a directory."""
     async with (
         providers.providing() as acme,

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 import pytest
 
-from tests.hexhub.sites.scim.directory import GROUP, PATCH, TOKEN, USER, directing
+from tests.hexhub.sites.scim.directory import GROUP, PATCH, TOKEN, USER, running_directory
 
 
 @pytest.fixture
 async def directory(tmp_path):
-    async with directing(tmp_path) as running:
+    async with running_directory(tmp_path) as running:
         yield running
 
 
 async def send(directory, method, path, body, kind="application/scim+json"):
     headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind}
-    answer = await directory.hub.nobody.request(
+    response = await directory.hub.nobody.request(
         method, f"/scim/v2{path}", data=body, headers=headers
     )
-    assert answer.headers["Content-Type"].startswith("application/scim+json"), answer.body
-    assert answer.value["schemas"] == ["urn:ietf:params:scim:api:messages:2.0:Error"]
-    assert answer.value["status"] == str(answer.status)
-    return answer
+    assert response.headers["Content-Type"].startswith("application/scim+json"), response.body
+    assert response.value["schemas"] == ["urn:ietf:params:scim:api:messages:2.0:Error"]
+    assert response.value["status"] == str(response.status)
+    return response
 
 
 async def test_malformed_or_oversized_bodies_are_rejected(directory):
@@ -34,7 +34,7 @@ async def test_malformed_or_oversized_bodies_are_rejected(directory):
 
 
 async def test_invalid_attribute_values_are_400(directory):
-    for wrong in (
+    for invalid in (
         {"userName": ""},
         {"userName": 5},
         {"userName": "a\nb"},
@@ -44,11 +44,11 @@ async def test_invalid_attribute_values_are_400(directory):
         {"userName": "x", "emails": "x"},
         {"userName": "x", "displayName": "a" * 20_000},
     ):
-        answer = await directory.ask("POST", "/Users", {"schemas": [USER]} | wrong)
-        assert answer.status == 400, wrong
+        response = await directory.send_request("POST", "/Users", {"schemas": [USER]} | invalid)
+        assert response.status == 400, invalid
     group = {"schemas": [GROUP], "displayName": "x", "members": [{"value": "nobody"}]}
-    assert (await directory.ask("POST", "/Groups", group)).status == 400
-    assert (await directory.ask("GET", "/Groups")).value["totalResults"] == 0
+    assert (await directory.send_request("POST", "/Groups", group)).status == 400
+    assert (await directory.send_request("GET", "/Groups")).value["totalResults"] == 0
 
 
 async def test_invalid_patch_operations_and_targets_are_rejected(directory):
@@ -63,7 +63,9 @@ async def test_invalid_patch_operations_and_targets_are_rejected(directory):
         (f"/Groups/{group}", {"op": "add", "path": "members", "value": [5]}),
     ):
         assert (await directory.change(path, operation)).status == 400, operation
-    assert (await directory.ask("PATCH", f"/Users/{user}", {"schemas": [PATCH]})).status == 400
+    assert (
+        await directory.send_request("PATCH", f"/Users/{user}", {"schemas": [PATCH]})
+    ).status == 400
     gone = {"op": "remove", "path": 'members[value eq "nobody"]'}
     assert (await directory.change(f"/Groups/{group}", gone)).status == 204
     for path in ("/Users/nobody", "/Users/%00", "/Users/" + "a" * 600, "/Groups/nobody", "/Pets/1"):
@@ -83,6 +85,6 @@ async def test_invalid_filters_are_rejected_and_valid_queries_are_paginated(dire
         ("count=-1", 0),
         ("filter=userName%20sw%20%22mara%22%20and%20active%20eq%20true&count=2", 2),
     ):
-        answer = await directory.ask("GET", f"/Users?{query}")
-        assert (answer.status, len(answer.value.get("Resources", []))) == (200, shown), query
-        assert answer.value["totalResults"] == 3
+        response = await directory.send_request("GET", f"/Users?{query}")
+        assert (response.status, len(response.value.get("Resources", []))) == (200, shown), query
+        assert response.value["totalResults"] == 3

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.hexhub.sites.scim.directory import TOKEN, directing
+from tests.hexhub.sites.scim.directory import TOKEN, running_directory
 
 SEED = 1
 """With this seed, the check of attribute removal starts from a deactivated user."""
@@ -32,6 +32,6 @@ def check(url):
 
 @pytest.mark.release
 async def test_the_server_passes_the_scim_compliance_checks(tmp_path):
-    async with directing(tmp_path) as directory:
-        wrong = await asyncio.to_thread(check, f"{directory.hub.url}/scim/v2")
-        assert not wrong, "\n".join(wrong)
+    async with running_directory(tmp_path) as directory:
+        failures = await asyncio.to_thread(check, f"{directory.hub.url}/scim/v2")
+        assert not failures, "\n".join(failures)

@@ -14,7 +14,7 @@ from hexhub.domain.sso import group_roles, identities
 from hexhub.schema import Identity, User
 from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_rechecks
-from tests.hexhub.sites.scim.directory import PATCH, directing
+from tests.hexhub.sites.scim.directory import PATCH, running_directory
 
 OFF = {"op": "replace", "value": {"active": False}}
 ON = {"op": "replace", "value": {"active": True}}
@@ -22,7 +22,7 @@ ON = {"op": "replace", "value": {"active": True}}
 
 @pytest.fixture
 async def directory(tmp_path):
-    async with directing(tmp_path) as running:
+    async with running_directory(tmp_path) as running:
         yield running
 
 
@@ -46,7 +46,7 @@ async def test_a_deactivated_user_is_rejected_until_reactivation(directory):
     assert (await directory.change(f"/Users/{id}", OFF)).status == 204
     assert not await works(mara)
     assert (await browser.get("/dashboard")).status == 303
-    shown = await directory.ask("GET", f"/Users/{id}")
+    shown = await directory.send_request("GET", f"/Users/{id}")
     assert shown.value["active"] is False
     # A sign-in does not lift what the directory said.
     assert (await directory.sign_in("mara", "1"))[1].status == 403
@@ -60,9 +60,9 @@ async def test_update_without_active_does_not_reactivate(directory):
     id = await directory.add("mara", "1")
     mara = await directory.hub.key("mara", "api")
     await directory.change(f"/Users/{id}", OFF)
-    user = (await directory.ask("GET", f"/Users/{id}")).value
+    user = (await directory.send_request("GET", f"/Users/{id}")).value
     del user["active"]
-    assert (await directory.ask("PUT", f"/Users/{id}", user)).value["active"] is False
+    assert (await directory.send_request("PUT", f"/Users/{id}", user)).value["active"] is False
     assert not await works(mara)
 
 
@@ -72,7 +72,7 @@ async def test_removing_active_unassigns_it_but_does_not_reactivate(directory):
     await directory.change(f"/Users/{id}", OFF)
     await directory.change(f"/Users/{id}", {"op": "remove", "path": "active"})
     await directory.change(f"/Users/{id}", {"op": "add", "path": "displayName", "value": "Mara"})
-    assert "active" not in (await directory.ask("GET", f"/Users/{id}")).value
+    assert "active" not in (await directory.send_request("GET", f"/Users/{id}")).value
     assert not await works(mara)
     await directory.change(f"/Users/{id}", {"op": "add", "path": "active", "value": True})
     assert await works(mara)
@@ -106,7 +106,7 @@ async def test_an_existing_sso_user_is_matched_by_claim(directory):
 
 
 async def test_the_scim_matching_claim_is_configurable(tmp_path):
-    async with directing(tmp_path, hexhub_oidc_scim_claim="oid") as directory:
+    async with running_directory(tmp_path, hexhub_oidc_scim_claim="oid") as directory:
         await directory.add("mara", "object-1")
         _, page = await directory.sign_in("m.lee", "1", oid="object-1")
         assert page.location == "/setup"
@@ -136,7 +136,7 @@ async def test_groups_grant_roles_mapped_by_name_or_id(directory):
         f"/Groups/{group}", {"op": "Replace", "path": "displayName", "value": "others"}
     )
     assert roles() == [{"boss": "admin"}, {"boss": "admin", "mara": "write", "lena": "write"}]
-    assert (await directory.ask("DELETE", f"/Groups/{group}")).status == 204
+    assert (await directory.send_request("DELETE", f"/Groups/{group}")).status == 204
     assert roles() == [{"boss": "admin"}] * 2
 
 
@@ -155,10 +155,10 @@ async def test_scim_can_delete_and_reprovision_the_last_administrator(directory)
     hub, id = directory.hub, await directory.add("mara", "1")
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
     mara = await hub.key("mara", "api")
-    assert (await directory.ask("DELETE", f"/Users/{id}")).status == 204
+    assert (await directory.send_request("DELETE", f"/Users/{id}")).status == 204
     assert not await works(mara)
     assert row(directory, User, "mara").admin
-    assert (await directory.ask("GET", f"/Users/{id}")).status == 404
+    assert (await directory.send_request("GET", f"/Users/{id}")).status == 404
     await directory.add("mara", "1")
     assert await works(mara)
 
@@ -173,23 +173,23 @@ async def test_an_inactive_user_cannot_create_an_account_through_sso(directory):
 async def test_a_duplicate_username_or_external_id_is_409(directory):
     await directory.add("mara", "1")
     taken = {"schemas": [PATCH.replace("api:messages:2.0:PatchOp", "schemas:core:2.0:User")]}
-    for wrong in ({"userName": "MARA@acme.example"}, {"userName": "x", "externalId": "1"}):
-        answer = await directory.ask("POST", "/Users", taken | wrong)
-        assert (answer.status, answer.value["scimType"]) == (409, "uniqueness")
+    for invalid in ({"userName": "MARA@acme.example"}, {"userName": "x", "externalId": "1"}):
+        response = await directory.send_request("POST", "/Users", taken | invalid)
+        assert (response.status, response.value["scimType"]) == (409, "uniqueness")
 
 
 async def test_scim_accepts_only_its_own_token(directory):
     directory.token = "another"
-    answer = await directory.ask("GET", "/Users")
-    assert (answer.status, answer.value["status"]) == (401, "401")
-    assert answer.headers["WWW-Authenticate"].startswith("Bearer")
+    response = await directory.send_request("GET", "/Users")
+    assert (response.status, response.value["status"]) == (401, "401")
+    assert response.headers["WWW-Authenticate"].startswith("Bearer")
     mara = await directory.hub.user("mara", admin=True)
     assert (await mara.get("/scim/v2/Users")).status == 401
 
 
 async def test_leaving_the_required_group_suspends_the_users_keys(tmp_path):
     """As with Google, which tells no groups when somebody signs in."""
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
+    async with running_directory(tmp_path, hexhub_oidc_required_group="staff") as directory:
         mara, lena = [await directory.add(name, name) for name in ("mara", "lena")]
         group = await directory.group("staff", mara, lena)
         keys = {}
@@ -206,7 +206,7 @@ async def test_leaving_the_required_group_suspends_the_users_keys(tmp_path):
         assert (await directory.sign_in("mara", "mara"))[1].status == 303
         assert await works(keys["mara"])
         # A group that is deleted may come again: that ends no keys.
-        await directory.ask("DELETE", f"/Groups/{group}")
+        await directory.send_request("DELETE", f"/Groups/{group}")
         assert await works(keys["lena"])
 
 
@@ -216,7 +216,7 @@ async def test_deletion_suspends_a_user_whom_an_administrator_resumed(directory)
     await directory.change(f"/Users/{id}", OFF)
     await hub.store.transact(suspension.resume, OPERATOR, "mara", hub.now())
     assert await works(key)
-    await directory.ask("DELETE", f"/Users/{id}")
+    await directory.send_request("DELETE", f"/Users/{id}")
     assert not await works(key)
 
 
@@ -241,7 +241,7 @@ async def test_unlinking_sso_does_not_escape_scim(directory, then):
 
 
 async def test_unlinking_sso_does_not_escape_the_required_group(tmp_path):
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
+    async with running_directory(tmp_path, hexhub_oidc_required_group="staff") as directory:
         hub = directory.hub.hub
         group = await directory.group("staff", await directory.add("mara", "1"))
         await directory.sign_in("mara", "1")
@@ -260,7 +260,7 @@ async def test_leaving_a_group_suspends_no_one_without_a_required_group(director
 
 
 async def test_a_required_scim_group_lets_a_user_link_an_existing_account(tmp_path):
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
+    async with running_directory(tmp_path, hexhub_oidc_required_group="staff") as directory:
         await directory.hub.user("mara")
         id = await directory.add("mara", "1")
         assert (await directory.sign_in("mara", "1"))[1].status == 403
@@ -284,7 +284,9 @@ async def test_a_recheck_matches_an_account_after_the_scim_claim_changed(directo
 async def test_group_names_may_contain_any_kind_of_space(directory):
     for name in ("R\u00a0D", "開発\u3000部"):
         group = await directory.group(name)
-        assert (await directory.ask("GET", f"/Groups/{group}")).value["displayName"] == name
+        assert (await directory.send_request("GET", f"/Groups/{group}")).value[
+            "displayName"
+        ] == name
 
 
 async def test_a_manager_filter_matches_no_user(directory):
@@ -294,5 +296,5 @@ async def test_a_manager_filter_matches_no_user(directory):
         (f'manager eq "2" or id eq "{id}"', 1),
         (f'externalId eq "the manager eq " and id eq "{id}"', 1),
     ):
-        found = await directory.ask("GET", f"/Users?filter={quote(filter)}&attributes=id")
+        found = await directory.send_request("GET", f"/Users?filter={quote(filter)}&attributes=id")
         assert (found.status, found.value["totalResults"]) == (200, count)

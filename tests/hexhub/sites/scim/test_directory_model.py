@@ -14,7 +14,7 @@ from hexhub.schema import Mail, User
 from hexhub.tasks import sso_group_roles, sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
-from tests.hexhub.sites.scim.directory import USER, directing
+from tests.hexhub.sites.scim.directory import USER, running_directory
 from tests.support.provider import providing
 
 SEEDS = range(int(os.environ.get("DIRECTORY_MODEL_SEEDS", "4")))
@@ -115,7 +115,9 @@ class Scenario:
 
     async def delete_earlier_user(self, who):
         if who.earlier_scim_id:
-            assert (await self.scim.ask("DELETE", f"/Users/{who.earlier_scim_id}")).status == 204
+            assert (
+                await self.scim.send_request("DELETE", f"/Users/{who.earlier_scim_id}")
+            ).status == 204
             who.earlier_scim_id = None
 
     async def set_active(self, who):
@@ -125,7 +127,7 @@ class Scenario:
 
     async def delete(self, who):
         if who.scim_id:
-            assert (await self.scim.ask("DELETE", f"/Users/{who.scim_id}")).status == 204
+            assert (await self.scim.send_request("DELETE", f"/Users/{who.scim_id}")).status == 204
             who.withdraw(who.listed)
             who.scim_id, who.is_deprovisioned, who.claimed = None, True, set()
 
@@ -133,7 +135,9 @@ class Scenario:
         who.mailbox = f"{who.name}{self.random.randrange(10**6)}@acme.example"
         if who.scim_id:  # without `externalId` and `active`, which must remain
             value = {"schemas": [USER], "userName": who.name, "emails": [{"value": who.mailbox}]}
-            assert (await self.scim.ask("PUT", f"/Users/{who.scim_id}", value)).status == 200
+            assert (
+                await self.scim.send_request("PUT", f"/Users/{who.scim_id}", value)
+            ).status == 200
             who.report_mailbox()
 
     async def join_group(self, who):
@@ -189,7 +193,7 @@ class Scenario:
         subject, claims = self.subject(who), {"email": who.mailbox, "email_verified": True}
         if who.earlier_scim_id:
             path = f"/Users/{who.earlier_scim_id}"
-            is_same = (await self.scim.ask("GET", path)).value["externalId"] == subject
+            is_same = (await self.scim.send_request("GET", path)).value["externalId"] == subject
             if self.random.random() < 0.5:
                 value = {"externalId": subject, "active": True, "emails": [{"value": who.mailbox}]}
                 await self.patch(path, value=value)
@@ -251,7 +255,7 @@ class Scenario:
         with self.store.view() as view:
             is_undecided = old.url in providers.undecided(view, new.url)
         if is_undecided and who.scim_id:
-            assert (await self.scim.ask("DELETE", f"/Users/{who.scim_id}")).status == 503
+            assert (await self.scim.send_request("DELETE", f"/Users/{who.scim_id}")).status == 503
         if is_undecided and who.known_mailbox and not who.must_link:
             assert (await self.scim.sign_in(who.name, self.subject(who), groups=GROUPS))[
                 1
@@ -364,7 +368,7 @@ WEIGHTS = {
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_access_follows_the_directory(tmp_path, seed):
     async with (
-        directing(tmp_path, **SETTINGS) as scim,
+        running_directory(tmp_path, **SETTINGS) as scim,
         providing() as spare,
         AsyncExitStack() as stack,
     ):

@@ -9,7 +9,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import AuditRecord, Identity, User
 from hexhub.tasks import sso_rechecks
-from tests.hexhub.sites.scim.directory import directing
+from tests.hexhub.sites.scim.directory import running_directory
 
 CLAIMED = ["staff", "platform", "unpushed"]
 
@@ -50,7 +50,7 @@ class Vera:
 
 @pytest.fixture
 async def vera(tmp_path):
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as scim:
+    async with running_directory(tmp_path, hexhub_oidc_required_group="staff") as scim:
         user = Vera(scim)
         await user.provision()
         assert user.access() == (True, True, "read")
@@ -99,7 +99,7 @@ async def test_scim_removes_only_groups_that_it_reported(vera):
 
 async def test_a_deleted_group_returns_with_the_next_token(vera):
     for group in vera.groups.values():
-        assert (await vera.scim.ask("DELETE", f"/Groups/{group}")).status == 204
+        assert (await vera.scim.send_request("DELETE", f"/Groups/{group}")).status == 204
     assert vera.access() == (True, False, "read")
     await vera.recheck(timedelta(hours=2))
     assert vera.access() == (True, True, "read")

@@ -13,7 +13,7 @@ from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_group_roles
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import RemoteNode
-from tests.hexhub.sites.scim.directory import USER, directing
+from tests.hexhub.sites.scim.directory import USER, running_directory
 from tests.support.provider import providing
 
 PASSWORD = "a good long password"
@@ -54,7 +54,7 @@ async def as_after_an_upgrade(scim):
 
 
 async def test_a_changed_address_ends_the_old_mailboxs_links(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         vera, hub = await scim.add("vera", "1"), scim.hub.hub
         await hub.store.transact(
             emails.add, OPERATOR, "vera", "home@example.net", hub.now(), verified=True
@@ -68,7 +68,7 @@ async def test_a_changed_address_ends_the_old_mailboxs_links(tmp_path):
 
 
 async def test_addresses_can_be_swapped_and_reused(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         ada, ben = await scim.add("ada", "1"), await scim.add("ben", "2")
         await set_address(scim, ada, "ben@acme.example")
         assert await reset_links(scim, "ada") == {}
@@ -86,7 +86,7 @@ async def test_addresses_can_be_swapped_and_reused(tmp_path):
 
 
 async def test_a_local_account_retains_its_address(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         await scim.hub.user("root", address="root@acme.example", admin=True)
         await set_address(scim, await scim.add("vera", "1"), "root@acme.example")
         assert account(scim, "root").verified_addresses == ("root@acme.example",)
@@ -98,7 +98,7 @@ async def test_a_local_account_retains_its_address(tmp_path):
 async def test_an_address_that_changed_before_the_upgrade_gets_no_link(
     tmp_path, monkeypatch, has_password
 ):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         vera, hub = await scim.add("vera", "1"), scim.hub.hub
         if has_password:
             await hub.store.transact(users.set_password, OPERATOR, "vera", "hash", hub.now())
@@ -119,13 +119,13 @@ async def test_an_address_that_changed_before_the_upgrade_gets_no_link(
 
 
 async def test_a_username_or_an_outdated_claim_is_no_address(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         hub = scim.hub.hub
         await scim.sign_in("vera", "1", email_verified=True)
         vera = await scim.add("vera", "1", userName="vera@tenant.example", emails=[])
         assert account(scim, "vera").verified_addresses == ("vera@acme.example",)
         await set_address(scim, vera, "new@acme.example")
-        await scim.ask("DELETE", f"/Users/{vera}")
+        await scim.send_request("DELETE", f"/Users/{vera}")
         await hub.store.transact(suspension.resume, OPERATOR, "vera", hub.now())
         assert list(await reset_links(scim, "vera")) == ["new@acme.example"]
 
@@ -144,7 +144,7 @@ def change_issuer(scim, provider):
 
 
 async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_path, monkeypatch):
-    async with directing(tmp_path) as scim, providing() as moved:
+    async with running_directory(tmp_path) as scim, providing() as moved:
         hub, names = scim.hub.hub, ("ada", "ben", "cleo", "dan")
         await hub.store.transact(group_roles.put, OPERATOR, "operators", "", "admin", hub.now())
         ada, ben, cleo, dan = [await scim.add(name, name) for name in names]
@@ -156,7 +156,7 @@ async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_p
             earlier.setattr(scim_users, "earlier_issuer", lambda *_: None)
             removal = {"op": "remove", "path": f'members[value eq "{ada}"]'}
             await scim.change(f"/Groups/{group}", removal)
-            await scim.ask("DELETE", f"/Users/{ben}")
+            await scim.send_request("DELETE", f"/Users/{ben}")
             await scim.change(f"/Users/{cleo}", {"op": "replace", "value": {"active": False}})
         await move(scim)
         found = [account(scim, name) for name in (*names, "not_provisioned")]
@@ -173,7 +173,7 @@ async def test_a_move_suspends_only_for_a_removal_from_the_required_group(
     tmp_path, monkeypatch, change
 ):
     async with (
-        directing(tmp_path, hexhub_oidc_required_group="staff") as scim,
+        running_directory(tmp_path, hexhub_oidc_required_group="staff") as scim,
         providing() as moved,
     ):
         ada = await scim.add("ada", "ada")
@@ -183,7 +183,7 @@ async def test_a_move_suspends_only_for_a_removal_from_the_required_group(
         with monkeypatch.context() as earlier:
             earlier.setattr(scim_users, "earlier_issuer", lambda *_: None)
             if change == "delete":
-                await scim.ask("DELETE", group)
+                await scim.send_request("DELETE", group)
             elif change == "rename":
                 await scim.change(group, {"op": "replace", "path": "displayName", "value": "Staff"})
             else:
@@ -197,7 +197,7 @@ async def test_a_move_suspends_only_for_a_removal_from_the_required_group(
 
 
 async def test_resuming_applies_an_address_that_changed_meanwhile(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         vera = await scim.add("vera", "1")
         admin = await scim.hub.user("root", admin=True, permissions=("admin",))
         command = RemoteNode(scim.hub, scim.hub.folder, admin.authorization)
@@ -208,7 +208,7 @@ async def test_resuming_applies_an_address_that_changed_meanwhile(tmp_path):
 
 
 async def test_a_stranger_at_a_new_provider_does_not_inherit_a_scim_user(tmp_path):
-    async with directing(tmp_path) as scim, providing() as new:
+    async with running_directory(tmp_path) as scim, providing() as new:
         hub = scim.hub.hub
         await hub.store.transact(group_roles.put, OPERATOR, "operators", "", "admin", hub.now())
         vera = await scim.add("vera", "7")
@@ -222,7 +222,7 @@ async def test_a_stranger_at_a_new_provider_does_not_inherit_a_scim_user(tmp_pat
 
 
 async def test_only_resets_of_managed_accounts_need_the_required_group(tmp_path):
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as scim:
+    async with running_directory(tmp_path, hexhub_oidc_required_group="staff") as scim:
         hub = scim.hub.hub
         await scim.hub.user("root", admin=True)
         staff = await scim.group("staff", await scim.add("vera", "1"))
@@ -236,20 +236,20 @@ async def test_only_resets_of_managed_accounts_need_the_required_group(tmp_path)
         assert [each.name for each in (await sso_status.load(hub)).restricted_accounts] == ["olaf"]
 
         assert (await Browser(scim.hub).get(links["vera@acme.example"])).status == 200
-        await scim.ask("DELETE", f"/Groups/{staff}")  # suspends no account
+        await scim.send_request("DELETE", f"/Groups/{staff}")  # suspends no account
         assert (await Browser(scim.hub).get(links["vera@acme.example"])).status == 404
 
 
 @pytest.mark.parametrize("is_same", [True, False])
 async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
-    async with directing(tmp_path) as scim, providing() as moved:
+    async with running_directory(tmp_path) as scim, providing() as moved:
         earlier = scim.acme.url
         vera = await scim.add("vera", "1")
         await scim.sign_in("vera", "1")
         await as_after_an_upgrade(scim)
         change_issuer(scim, moved)
         await reconcile(scim)
-        refused = await scim.ask("DELETE", f"/Users/{vera}")
+        refused = await scim.send_request("DELETE", f"/Users/{vera}")
         assert (refused.status, b"hexhub sso move" in refused.body) == (503, True)
 
         admin = await scim.hub.user("root", admin=True, permissions=("admin",))
@@ -266,25 +266,27 @@ async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
         await reconcile(scim)
         _, page = await scim.sign_in("vera", "1")
         assert (page.location == "/login/sso/account") != is_same
-        assert (await scim.ask("DELETE", f"/Users/{vera}")).status == 204
+        assert (await scim.send_request("DELETE", f"/Users/{vera}")).status == 204
         assert account(scim, "vera").disabled == is_same
 
 
 async def test_a_newcomer_with_a_reused_login_inherits_nothing(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         hub = scim.hub.hub
         await hub.store.transact(group_roles.put, OPERATOR, "operators", "", "admin", hub.now())
         id = await scim.add("vera", "1")
         await scim.group("operators", id)
         await scim.change(f"/Users/{id}", {"op": "replace", "value": {"active": False}})
         value = {"schemas": [USER], "userName": "vera@acme.example", "externalId": "2"}
-        assert (await scim.ask("PUT", f"/Users/{id}", value | {"active": True})).status == 200
+        assert (
+            await scim.send_request("PUT", f"/Users/{id}", value | {"active": True})
+        ).status == 200
         await scim.sign_in("vera2", "2", email="vera@acme.example")
         assert (account(scim, "vera").disabled, account(scim, "vera2").admin) == (True, False)
 
 
 async def test_a_widely_mapped_group_can_be_filled_renamed_and_deleted(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         hub, mara = scim.hub.hub, await scim.hub.user("mara")
         for name in (f"team{number}" for number in range(30)):
             await scim.hub.organization(name, mara)
@@ -299,5 +301,5 @@ async def test_a_widely_mapped_group_can_be_filled_renamed_and_deleted(tmp_path)
         for name, count in (("other", 0), ("all", 50)):
             await scim.change(f"/Groups/{group}", {"op": "replace", "value": {"displayName": name}})
             assert members() == count
-        assert (await scim.ask("DELETE", f"/Groups/{group}")).status == 204
+        assert (await scim.send_request("DELETE", f"/Groups/{group}")).status == 204
         assert members() == 0

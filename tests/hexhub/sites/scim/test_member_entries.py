@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from hexhub.domain.accounts import organizations
 from hexhub.domain.hub_config import hub_config
 from hexhub.schema import AppliedPart
-from tests.hexhub.sites.scim.directory import directing
+from tests.hexhub.sites.scim.directory import running_directory
 
 FIRST, SECOND = "olaf@acme.example", "olaf@new.example"
 
@@ -21,7 +21,7 @@ def drop_accounts(tx):
 async def test_an_entry_follows_its_account(tmp_path, monkeypatch, granted_by_0_5, in_batches):
     if in_batches:
         monkeypatch.setattr(hub_config, "CHANGES_MAX", 0)
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         root = await scim.hub.user("root", admin=True, permissions=("admin",))
 
         async def apply(*entries):

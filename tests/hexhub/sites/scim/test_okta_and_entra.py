@@ -6,20 +6,20 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.hexhub.sites.scim.directory import GROUP, PATCH, USER, directing
+from tests.hexhub.sites.scim.directory import GROUP, PATCH, USER, running_directory
 
 
 @pytest.fixture
 async def directory(tmp_path):
-    async with directing(tmp_path) as running:
+    async with running_directory(tmp_path) as running:
         yield running
 
 
 async def found(directory, kind, filter, more=""):
-    answer = await directory.ask("GET", f"/{kind}?filter={quote(filter)}{more}")
-    assert answer.status == 200, answer.body
-    assert answer.headers["Content-Type"].startswith("application/scim+json")
-    return answer.value
+    response = await directory.send_request("GET", f"/{kind}?filter={quote(filter)}{more}")
+    assert response.status == 200, response.body
+    assert response.headers["Content-Type"].startswith("application/scim+json")
+    return response.value
 
 
 async def test_okta_finds_creates_replaces_and_deactivates_users(directory):
@@ -40,24 +40,24 @@ async def test_okta_finds_creates_replaces_and_deactivates_users(directory):
         "password": "1mz050nq",
         "active": True,
     }
-    made = await directory.ask("POST", "/Users", user)
-    assert made.status == 201, made.body
-    assert "password" not in made.value
-    id = made.value["id"]
-    assert made.headers["Location"].endswith(f"/scim/v2/Users/{id}")
+    created = await directory.send_request("POST", "/Users", user)
+    assert created.status == 201, created.body
+    assert "password" not in created.value
+    id = created.value["id"]
+    assert created.headers["Location"].endswith(f"/scim/v2/Users/{id}")
     assert (await found(directory, "Users", wanted, page))["Resources"][0]["id"] == id
-    replaced = await directory.ask(
+    replaced = await directory.send_request(
         "PUT", f"/Users/{id}", user | {"id": id, "name": {"givenName": "Another"}}
     )
     assert (replaced.status, replaced.value["name"]) == (200, {"givenName": "Another"})
     off = {"schemas": [PATCH], "Operations": [{"op": "replace", "value": {"active": False}}]}
-    assert (await directory.ask("PATCH", f"/Users/{id}", off)).status in (200, 204)
-    assert (await directory.ask("GET", f"/Users/{id}")).value["active"] is False
+    assert (await directory.send_request("PATCH", f"/Users/{id}", off)).status in (200, 204)
+    assert (await directory.send_request("GET", f"/Users/{id}")).value["active"] is False
 
 
 async def test_okta_pushes_groups(directory):
     one, two = [await directory.add(name, name) for name in ("mara", "lena")]
-    group = await directory.ask(
+    group = await directory.send_request(
         "POST", "/Groups", {"schemas": [GROUP], "displayName": "Test SCIMv2", "members": []}
     )
     id = group.value["id"]
@@ -71,15 +71,17 @@ async def test_okta_pushes_groups(directory):
     }
     remove = {"op": "remove", "path": f'members[value eq "{one}"]'}
     await directory.change(path, add, remove)
-    shown = (await directory.ask("GET", path)).value
+    shown = (await directory.send_request("GET", path)).value
     assert (shown["displayName"], [m["value"] for m in shown["members"]]) == (
         "Test SCIMv2 again",
         [two],
     )
     everybody = {"op": "replace", "path": "members", "value": [{"value": one}]}
     await directory.change(path, everybody)
-    assert [m["value"] for m in (await directory.ask("GET", path)).value["members"]] == [one]
-    listed = (await directory.ask("GET", "/Groups?startIndex=1&count=100")).value
+    assert [m["value"] for m in (await directory.send_request("GET", path)).value["members"]] == [
+        one
+    ]
+    listed = (await directory.send_request("GET", "/Groups?startIndex=1&count=100")).value
     assert [len(one["members"]) for one in listed["Resources"]] == [1]
 
 
@@ -95,9 +97,9 @@ async def test_entra_creates_updates_and_disables_users(directory):
         "roles": [],
         "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User": {"department": "x"},
     }
-    made = await directory.ask("POST", "/Users", user)
-    assert made.status == 201, made.body
-    path = f"/Users/{made.value['id']}"
+    created = await directory.send_request("POST", "/Users", user)
+    assert created.status == 201, created.body
+    path = f"/Users/{created.value['id']}"
     department = "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User:department"
     changed = await directory.change(
         path,
@@ -108,7 +110,7 @@ async def test_entra_creates_updates_and_disables_users(directory):
         {"op": "Replace", "path": "userName", "value": "other@testuser.com"},
     )
     assert changed.status in (200, 204), changed.body
-    shown = (await directory.ask("GET", path)).value
+    shown = (await directory.send_request("GET", path)).value
     assert [each["value"] for each in shown["emails"]] == ["new@testuser.com", "home@testuser.com"]
     assert (shown["userName"], shown["name"]["familyName"]) == (
         "other@testuser.com",
@@ -117,14 +119,14 @@ async def test_entra_creates_updates_and_disables_users(directory):
     for value in (False, "False"):
         off = {"op": "Replace", "path": "active", "value": value}
         assert (await directory.change(path, off)).status in (200, 204)
-        assert (await directory.ask("GET", path)).value["active"] is False
+        assert (await directory.send_request("GET", path)).value["active"] is False
         await directory.change(path, {"op": "Replace", "path": "active", "value": "True"})
     by_id = await found(directory, "Users", f'externalId eq "{user["externalId"]}"')
     assert by_id["totalResults"] == 1
     by_mail = await found(directory, "Users", 'emails[type eq "work"].value eq "new@testuser.com"')
     assert by_mail["totalResults"] == 1
-    assert (await directory.ask("DELETE", path)).status == 204
-    assert (await directory.ask("GET", path)).status == 404
+    assert (await directory.send_request("DELETE", path)).status == 204
+    assert (await directory.send_request("GET", path)).status == 404
 
 
 async def test_entra_changes_groups(directory):
@@ -138,19 +140,19 @@ async def test_entra_changes_groups(directory):
         "displayName": "displayName",
         "meta": {"resourceType": "Group"},
     }
-    made = await directory.ask("POST", "/Groups", group)
-    assert made.status == 201, made.body
-    path = f"/Groups/{made.value['id']}"
+    created = await directory.send_request("POST", "/Groups", group)
+    assert created.status == 201, created.body
+    path = f"/Groups/{created.value['id']}"
     members = [{"$ref": None, "value": user}]
     added = await directory.change(path, {"op": "Add", "path": "members", "value": members})
     assert added.status == 204
-    bare = (await directory.ask("GET", f"{path}?excludedAttributes=members")).value
+    bare = (await directory.send_request("GET", f"{path}?excludedAttributes=members")).value
     assert "members" not in bare
     named = 'displayName eq "displayName"'
     listed = await found(directory, "Groups", named, "&excludedAttributes=members")
     assert listed["Resources"][0].keys() == bare.keys()
-    shown = (await directory.ask("GET", path)).value
+    shown = (await directory.send_request("GET", path)).value
     assert [each["value"] for each in shown["members"]] == [user]
     removed = await directory.change(path, {"op": "Remove", "path": "members", "value": members})
     assert removed.status == 204
-    assert not (await directory.ask("GET", path)).value.get("members")
+    assert not (await directory.send_request("GET", path)).value.get("members")

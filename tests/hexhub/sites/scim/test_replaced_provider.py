@@ -9,14 +9,17 @@ from hexhub.domain.sso import group_roles
 from hexhub.schema import ScimMember, User, UserGroups
 from hexhub.tasks import sso_rechecks
 from tests.hexhub.cli.commands import RemoteNode
-from tests.hexhub.sites.scim.directory import GROUP, directing
+from tests.hexhub.sites.scim.directory import GROUP, running_directory
 from tests.support.provider import providing
 
 
 @pytest.fixture
 async def undecided(tmp_path):
     """vera, the only administrator, has that role through the earlier provider's directory."""
-    async with directing(tmp_path, hexhub_oidc_required_group="staff") as scim, providing() as new:
+    async with (
+        running_directory(tmp_path, hexhub_oidc_required_group="staff") as scim,
+        providing() as new,
+    ):
         hub = scim.hub.hub
         await hub.store.transact(group_roles.put, OPERATOR, "staff", "", "admin", hub.now())
         scim.staff = f"/Groups/{await scim.group('staff', await scim.add('vera', '1'))}"
@@ -78,8 +81,8 @@ async def test_groups_that_an_earlier_release_retained_at_the_link_end(scim, eve
 
 
 async def test_the_new_directory_sees_empty_groups_and_can_delete_them(scim):
-    assert not (await scim.ask("GET", scim.staff)).value.get("members")
-    assert (await scim.ask("DELETE", scim.staff)).status == 204
+    assert not (await scim.send_request("GET", scim.staff)).value.get("members")
+    assert (await scim.send_request("DELETE", scim.staff)).status == 204
     assert row(scim, ScimMember) is None
 
 
@@ -167,7 +170,7 @@ async def test_only_a_report_of_the_member_confirms_it(inherited, report):
     elif report == "no path":
         await scim.change(scim.staff, {"op": "add", "value": {"members": members}})
     elif report == "put":
-        await scim.ask(
+        await scim.send_request(
             "PUT", scim.staff, {"schemas": [GROUP], "displayName": "staff", "members": members}
         )
     elif report == "namesake":

@@ -13,24 +13,24 @@ from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import bearer, code, exchange, second_factor
 from tests.hexhub.packages import package
-from tests.hexhub.sites.scim.directory import directing
+from tests.hexhub.sites.scim.directory import running_directory
 
 ORG, TARBALL = "/api/orgs/acme", "/repos/acme/tarballs/core-1.0.0.tar"
 DEPARTURES = {
     "deactivate": lambda scim, user, group: scim.change(
         f"/Users/{user}", {"op": "replace", "value": {"active": False}}
     ),
-    "delete": lambda scim, user, group: scim.ask("DELETE", f"/Users/{user}"),
+    "delete": lambda scim, user, group: scim.send_request("DELETE", f"/Users/{user}"),
     "leave group": lambda scim, user, group: scim.change(
         f"/Groups/{group}", {"op": "remove", "path": f'members[value eq "{user}"]'}
     ),
-    "delete group": lambda scim, user, group: scim.ask("DELETE", f"/Groups/{group}"),
+    "delete group": lambda scim, user, group: scim.send_request("DELETE", f"/Groups/{group}"),
 }
 
 
 @pytest.mark.parametrize("departure", DEPARTURES)
 async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         hub, store = scim.hub, scim.hub.hub.store
         mara = await hub.user("mara")
         await hub.organization("acme", mara)
@@ -56,7 +56,7 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
             answers += [await Browser(hub).get(link.removeprefix(hub.hub.url)) for link in links]
             with store.view() as view:
                 approvals = access_review.of_user(view, "vera", hub.clock.now())["approvals"]
-            return [answer.status for answer in answers], len(approvals)
+            return [response.status for response in answers], len(approvals)
 
         assert await access() == ([200] * 6, 1)
         assert (await DEPARTURES[departure](scim, user, group)).status == 204
@@ -67,7 +67,7 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
 
 
 async def test_unlinking_is_refused_until_every_member_is_upgraded(tmp_path, monkeypatch):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         await scim.add("vera", "1")
         await scim.sign_in("vera", "1")
         monkeypatch.setattr(cluster_version, "all_members_run", lambda *_: False)
@@ -78,7 +78,7 @@ async def test_unlinking_is_refused_until_every_member_is_upgraded(tmp_path, mon
 
 
 async def test_an_account_that_is_active_against_the_directory_is_reported(tmp_path):
-    async with directing(tmp_path) as scim:
+    async with running_directory(tmp_path) as scim:
         hub = scim.hub.hub
         await DEPARTURES["deactivate"](scim, await scim.add("vera", "1"), None)
         assert (await sso_status.load(hub)).detached_accounts == []

@@ -28,9 +28,9 @@ async def test_the_hub_title_and_logo_are_configurable(tmp_path: Path) -> None:
         assert "<h1>Acme &amp; sons</h1>" in page
         (address,) = set(re.findall(r'<img src="(/assets/logo-[^"]+)"', page))
         assert f'property="og:image" content="{hub.hub.url}{address}"' in page
-        answer = await hub.nobody.get(address, Accept_Encoding="gzip")
-        assert (answer.body, answer.headers["Content-Type"]) == (PNG, "image/png")
-        assert "immutable" in answer.headers["Cache-Control"]
+        response = await hub.nobody.get(address, Accept_Encoding="gzip")
+        assert (response.body, response.headers["Content-Type"]) == (PNG, "image/png")
+        assert "immutable" in response.headers["Cache-Control"]
         assert "· Acme &amp; sons</title>" in (await Browser(hub).get("/help")).text
 
 
@@ -39,9 +39,9 @@ async def test_an_svg_logo_is_sandboxed(tmp_path: Path) -> None:
     logo.write_bytes(SVG)
     async with hubs.running(tmp_path, hexhub_logo=str(logo)) as hub:
         assert hub.hub.branding.logo is not None
-        answer = await hub.nobody.get(hub.hub.branding.logo.address)
-        assert answer.headers["Content-Type"] == "image/svg+xml"
-        assert answer.headers["Content-Security-Policy"].startswith("sandbox; default-src 'none'")
+        response = await hub.nobody.get(hub.hub.branding.logo.address)
+        assert response.headers["Content-Type"] == "image/svg+xml"
+        assert response.headers["Content-Security-Policy"].startswith("sandbox; default-src 'none'")
 
 
 @pytest.mark.parametrize("content", [None, b"a text", PNG + b"\0" * 300_000])
@@ -91,14 +91,14 @@ async def test_a_new_user_lands_on_the_setup_page(hub: TestHub) -> None:
     await hub.user("root", password=PASSWORD, admin=True)
     root, nadia = Browser(hub), Browser(hub)
     await root.sign_in("root", PASSWORD)
-    made = await root.send(
+    created = await root.send(
         "/admin/users", "/admin/users/new", username="nadia", email="nadia@example.org"
     )
-    (link,) = re.findall(r"(/password/new\?[^<\"\s]+)", made.text.replace("&amp;", "&"))
+    (link,) = re.findall(r"(/password/new\?[^<\"\s]+)", created.text.replace("&amp;", "&"))
     arrived = await nadia.send(link, "/password/new", password=PASSWORD)
     assert (arrived.status, arrived.location) == (303, "/setup")
     assert "nadia" in (await nadia.get("/setup")).text
-    made = await nadia.submit(await nadia.get("/setup?repository=hexpm"), "/logout")
+    created = await nadia.submit(await nadia.get("/setup?repository=hexpm"), "/logout")
     assert (await nadia.sign_in("nadia", PASSWORD)).location == "/setup"
 
 
@@ -114,10 +114,10 @@ async def test_a_cross_site_password_form_creates_no_session(hub: TestHub) -> No
     await hub.user("root", password=PASSWORD, admin=True)
     root, stranger = Browser(hub), Browser(hub)
     await root.sign_in("root", PASSWORD)
-    made = await root.send(
+    created = await root.send(
         "/admin/users", "/admin/users/new", username="otto", email="o@example.org"
     )
-    (key,) = re.findall(r"/password/new\?[^<\"\s]*key=([^<\"\s&]+)", made.text)
+    (key,) = re.findall(r"/password/new\?[^<\"\s]*key=([^<\"\s&]+)", created.text)
     sent = await stranger.post("/password/new", {"key": key, "password": PASSWORD})
     assert sent.status == 200
     assert "hexhub" not in stranger.cookies

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 
 from hexhub.formats.text.control_characters import for_source
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import crafted, metadata
 from tests.support.packages import docs_archive, tarball
 
@@ -35,13 +35,13 @@ NAMES = (
 )
 
 
-async def page(person: Person, path: str) -> Answer:
+async def page(person: Person, path: str) -> Response:
     return await person.get(path, Accept="text/html")
 
 
 async def publish(mara: Person, version: str, files: dict[str, bytes]) -> None:
-    answer = await mara.publish(tarball("evil", version, files))
-    assert answer.status == 201, answer.body
+    response = await mara.publish(tarball("evil", version, files))
+    assert response.status == 201, response.body
 
 
 async def test_hostile_file_names_are_escaped_and_downloadable(hub: TestHub, mara: Person) -> None:
@@ -79,12 +79,12 @@ def _is_text_alone(text: str) -> None:
 async def test_docs_with_hostile_file_names_are_served(hub: TestHub, mara: Person) -> None:
     await publish(mara, "1.0.0", {"a": b"a"})
     pages = {f"{at}/{name}": name.encode() for at, name in enumerate(NAMES)} | {"index.html": b"x"}
-    answer = await mara.post("/api/packages/evil/releases/1.0.0/docs", data=docs_archive(pages))
-    assert answer.status == 201, answer.body
+    response = await mara.post("/api/packages/evil/releases/1.0.0/docs", data=docs_archive(pages))
+    assert response.status == 201, response.body
 
     for path, body in pages.items():
-        answer = await hub.nobody.get(f"/docs/evil/1.0.0/{quote(path)}")
-        assert (answer.status, answer.body.endswith(body)) == (200, True), path
+        response = await hub.nobody.get(f"/docs/evil/1.0.0/{quote(path)}")
+        assert (response.status, response.body.endswith(body)) == (200, True), path
     found = (await hub.nobody.get("/docs/evil/sitemap.xml")).body
     assert b"<script" not in found
 

@@ -15,7 +15,7 @@ from hexhub.formats.advisories import osv
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.advisories.test_osv import advisory
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import Requirement, docs_archive, tarball
 
 PASSWORD = "correct horse battery"
@@ -30,7 +30,7 @@ FILES = {
 }
 
 
-async def page(person: Person, path: str, **headers: str) -> Answer:
+async def page(person: Person, path: str, **headers: str) -> Response:
     return await person.request("GET", path, headers=HTML | headers)
 
 
@@ -48,8 +48,8 @@ async def ecto(hub: TestHub, mara: Person) -> Person:
             requirements=wants,
         ),
     ):
-        answer = await mara.publish(tar)
-        assert answer.status == 201, answer.body
+        response = await mara.publish(tar)
+        assert response.status == 201, response.body
     return hub.nobody
 
 
@@ -129,10 +129,10 @@ async def test_raw_files_are_sandboxed(ecto: Person) -> None:
 
 
 async def test_a_missing_package_image_returns_a_placeholder(ecto: Person) -> None:
-    answer = await ecto.get("/packages/ecto/1.0.0/raw/assets/logo.png", Accept="image/*")
-    assert (answer.status, answer.headers["Content-Type"]) == (404, "image/svg+xml")
-    answer = await page(ecto, "/packages/ecto/1.0.0/raw/assets/logo.png")
-    assert answer.headers["Content-Type"].startswith("text/html")
+    response = await ecto.get("/packages/ecto/1.0.0/raw/assets/logo.png", Accept="image/*")
+    assert (response.status, response.headers["Content-Type"]) == (404, "image/svg+xml")
+    response = await page(ecto, "/packages/ecto/1.0.0/raw/assets/logo.png")
+    assert response.headers["Content-Type"].startswith("text/html")
 
 
 async def test_recent_releases_are_grouped_by_package(ecto: Person, mara: Person) -> None:
@@ -152,10 +152,10 @@ async def test_an_internal_error_page_hides_the_exception(
         raise RuntimeError("nobody foresaw this")
 
     monkeypatch.setattr("hexhub.sites.web.browse.home.VisibleLists", broken)
-    answer = await page(ecto, "/")
-    assert answer.status == 500
-    assert b"Internal error" in answer.body
-    assert b"foresaw" not in answer.body
+    response = await page(ecto, "/")
+    assert response.status == 500
+    assert b"Internal error" in response.body
+    assert b"foresaw" not in response.body
     assert "nobody foresaw this" in hub.faults.pop()
 
 
@@ -182,9 +182,9 @@ async def test_lists_are_searched_and_sorted(ecto: Person) -> None:
     "query", ["search=%3Cscript%3E", "page=99999999", "sort=%22%3E", "page=-1"]
 )
 async def test_no_query_breaks_the_list(ecto: Person, query: str) -> None:
-    answer = await page(ecto, f"/packages?{query}")
-    assert answer.status == 200
-    assert b"<script>" not in answer.body
+    response = await page(ecto, f"/packages?{query}")
+    assert response.status == 200
+    assert b"<script>" not in response.body
 
 
 async def test_feeds_and_sitemaps_are_well_formed_xml(ecto: Person) -> None:
@@ -231,9 +231,9 @@ async def test_the_setup_page_inserts_a_generated_key_into_its_commands(hub: Tes
     await hub.organization("acme", mara)
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
-    made = await browser.submit(await browser.get("/setup?repository=acme"), "/setup/key")
-    assert made.status == 200
-    (secret,) = set(re.findall(r"HUB_KEY=([0-9a-f]{32})\b", re.sub("<[^>]*>", "", made.text)))
+    created = await browser.submit(await browser.get("/setup?repository=acme"), "/setup/key")
+    assert created.status == 200
+    (secret,) = set(re.findall(r"HUB_KEY=([0-9a-f]{32})\b", re.sub("<[^>]*>", "", created.text)))
     assert (await hub.key("mara", "api")).authorization != secret
     with_key = Person(hub, "mara", secret)
     assert (await with_key.get("/repos/acme/names")).status == 200
@@ -254,8 +254,8 @@ async def test_a_closed_hub_inserts_the_key_into_public_commands_too(tmp_path: P
             "hostRules",
         ):
             assert line in shown
-        made = await browser.submit(await browser.get("/setup"), "/setup/key")
-        text = re.sub("<[^>]*>", "", made.text)
+        created = await browser.submit(await browser.get("/setup"), "/setup/key")
+        text = re.sub("<[^>]*>", "", created.text)
         (secret,) = set(re.findall(r"HUB_KEY=([0-9a-f]{32})\b", text))
         assert (await Person(hub, "mara", secret).get("/repo/packages/ecto")).status == 200
         assert (await hub.nobody.get("/repo/packages/ecto")).status == 404
@@ -266,13 +266,13 @@ async def acme(hub: TestHub, mara: Person) -> TestHub:
     await hub.user("tomas", password=PASSWORD)
     await hub.user("eve", password=PASSWORD)
     await hub.organization("acme", mara, tomas="read")
-    answer = await mara.publish(tarball("ledger", "1.0.0", FILES), repository="acme")
-    assert answer.status == 201
-    answer = await mara.post(
+    response = await mara.publish(tarball("ledger", "1.0.0", FILES), repository="acme")
+    assert response.status == 201
+    response = await mara.post(
         "/api/repos/acme/packages/ledger/releases/1.0.0/docs",
         data=docs_archive({"index.html": b"<body>Classified bookkeeping"}),
     )
-    assert answer.status == 201
+    assert response.status == 201
     await hub.hub.search.docs.wait_until_indexed()
     return hub
 
@@ -315,9 +315,9 @@ async def test_no_list_reveals_a_private_package(acme: TestHub) -> None:
     eve = Browser(acme)
     await eve.sign_in("eve", PASSWORD)
     for path in EVERYWHERE:
-        for answer in (await page(acme.nobody, path), (await eve.get(path)).answer):
-            assert b"ledger" not in answer.body, path
-            assert b"bookkeeping" not in answer.body, path
+        for response in (await page(acme.nobody, path), (await eve.get(path)).answer):
+            assert b"ledger" not in response.body, path
+            assert b"bookkeeping" not in response.body, path
 
 
 async def test_a_closed_hub_redirects_pages_to_sign_in(tmp_path: Path) -> None:
@@ -325,22 +325,22 @@ async def test_a_closed_hub_redirects_pages_to_sign_in(tmp_path: Path) -> None:
         mara = await hub.user("mara")
         await mara.publish(tarball("ecto", "1.0.0", FILES))
         for path in (*EVERYWHERE, "/packages/ecto", "/badges/ecto.svg", "/diff/ecto/1.0.0..1.0.0"):
-            answer = await page(hub.nobody, path)
-            assert answer.status == 303, path
-            assert answer.headers["Location"].startswith("/login?return=")
+            response = await page(hub.nobody, path)
+            assert response.status == 303, path
+            assert response.headers["Location"].startswith("/login?return=")
         assert (await page(hub.nobody, "/login")).status == 200
 
 
 async def test_pages_carry_a_strict_policy_and_load_nothing_from_elsewhere(ecto: Person) -> None:
     for path in ("/", "/packages", "/packages/ecto", "/setup", "/help/api", "/none"):
-        answer = await page(ecto, path)
-        policy = answer.headers["Content-Security-Policy"]
+        response = await page(ecto, path)
+        policy = response.headers["Content-Security-Policy"]
         assert "default-src 'none'" in policy
         assert "unsafe" not in policy
         assert "frame-ancestors 'none'" in policy
-        body = answer.body.decode()
+        body = response.body.decode()
         if path != "/none":
-            assert len(answer.body) < 100_000
+            assert len(response.body) < 100_000
             (nonce,) = set(re.findall(r'nonce="([^"]+)"', body))
             assert f"'nonce-{nonce}'" in policy
         assert not re.findall(
@@ -352,9 +352,9 @@ async def test_pages_carry_a_strict_policy_and_load_nothing_from_elsewhere(ecto:
 async def test_hashed_static_files_are_immutable(ecto: Person) -> None:
     body = (await page(ecto, "/")).body.decode()
     for address in re.findall(r'"(/assets/[^"]+)"', body):
-        answer = await ecto.get(address)
-        assert answer.status == 200
-        assert "immutable" in answer.headers["Cache-Control"]
+        response = await ecto.get(address)
+        assert response.status == 200
+        assert "immutable" in response.headers["Cache-Control"]
     assert (await ecto.get("/assets/none.css")).status == 404
 
 

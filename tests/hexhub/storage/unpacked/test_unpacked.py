@@ -57,8 +57,10 @@ def test_a_pack_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["/etc/passwd", "../up", "a/../../up", "a\\b", "x" * 2000])
 def test_paths_that_leave_their_folder_are_dropped(name: str) -> None:
-    made = archive((tarfile.TarInfo(name), b"evil"), (tarfile.TarInfo("./good//x"), b"good"))
-    assert list(archives.docs_files(made)) == [File("good/x", b"good")]
+    archive_bytes = archive(
+        (tarfile.TarInfo(name), b"evil"), (tarfile.TarInfo("./good//x"), b"good")
+    )
+    assert list(archives.docs_files(archive_bytes)) == [File("good/x", b"good")]
 
 
 def test_links_and_devices_are_dropped() -> None:
@@ -66,8 +68,8 @@ def test_links_and_devices_are_dropped() -> None:
     link.type, link.linkname = tarfile.SYMTYPE, "/etc/passwd"
     device = tarfile.TarInfo("device")
     device.type = tarfile.CHRTYPE
-    made = archive((link, b""), (device, b""), (tarfile.TarInfo("a"), b"a"))
-    assert list(archives.docs_files(made)) == [File("a", b"a")]
+    archive_bytes = archive((link, b""), (device, b""), (tarfile.TarInfo("a"), b"a"))
+    assert list(archives.docs_files(archive_bytes)) == [File("a", b"a")]
 
 
 def test_an_oversized_archive_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -69,12 +69,12 @@ async def apply(hub: TestHub, value: object, **more: Any) -> int:
     return len(changes)
 
 
-def there(hub: TestHub) -> object:
+def exported_config(hub: TestHub) -> object:
     with hub.hub.store.view() as view:
         return config_items.to_builtins(hub_config.export_config(view))
 
 
-def left(hub: TestHub) -> int:
+def count_staged_rows(hub: TestHub) -> int:
     with hub.hub.store.view() as view:
         return sum(
             map(view.count, (ApplyStep, PendingOperation, OperationLock, SetUpPart, SetUpChange))
@@ -85,9 +85,9 @@ async def test_a_large_configuration_is_planned_and_applied_idempotently(hub: Te
     await apply(hub, OLD)
     wanted = COUNT + 5
     assert await apply(hub, NEW, plan=True) == wanted
-    assert there(hub) == OLD
+    assert exported_config(hub) == OLD
     assert await apply(hub, NEW) == wanted
-    assert (there(hub), left(hub)) == (SHOWN, 0)
+    assert (exported_config(hub), count_staged_rows(hub)) == (SHOWN, 0)
     assert await apply(hub, NEW) == 0
 
 
@@ -96,7 +96,7 @@ async def test_one_invalid_item_aborts_a_large_apply(hub: TestHub) -> None:
     job = {"issuer": "nowhere", "claims": {"repository": "acme/core"}}
     with pytest.raises(Invalid, match="nowhere"):
         await apply(hub, NEW | {"publishers": {"core": [job]}})
-    assert (there(hub), left(hub)) == (OLD, 0)
+    assert (exported_config(hub), count_staged_rows(hub)) == (OLD, 0)
 
 
 @pytest.mark.parametrize(("ends_at", "stays"), [("activate", OLD), ("run_batch", SHOWN)])
@@ -122,13 +122,13 @@ async def test_a_crash_leaves_the_old_or_the_new_configuration(
         monkeypatch.setattr(module, ends_at, killed)
         with pytest.raises(Killed):
             await apply(hub, NEW)
-        assert left(hub) > 0
+        assert count_staged_rows(hub) > 0
         if ends_at == "run_batch":
             with pytest.raises(StateConflict):
                 await apply(hub, OLD)
     monkeypatch.undo()
     async with hubs.running(tmp_path) as hub:
-        assert there(hub) == stays
+        assert exported_config(hub) == stays
 
 
 async def start_only(hub, monkeypatch, value):
@@ -144,18 +144,18 @@ async def start_only(hub, monkeypatch, value):
 
 async def test_another_node_finishes_an_apply(hub, monkeypatch):
     await start_only(hub, monkeypatch, NEW)
-    assert there(hub) != SHOWN
+    assert exported_config(hub) != SHOWN
     other = Operations(hub.hub.store, "other", hub.hub.clock)
     await other.resume()
     await other.resume()
-    assert (there(hub), left(hub)) == (SHOWN, 0)
+    assert (exported_config(hub), count_staged_rows(hub)) == (SHOWN, 0)
 
 
 async def test_pruning_the_callers_administrator_mapping_does_not_stop_the_apply(hub, monkeypatch):
     store, now = hub.hub.store, hub.hub.now()
     await hub.user("mara")
     members = {f"user{number}@example.org": "read" for number in range(10)}
-    kept = {"organizations": {"acme": {"members": {"mara": "admin"}}}}
+    retained = {"organizations": {"acme": {"members": {"mara": "admin"}}}}
     acme = {"members": {"mara": "admin", **members}}
     await apply(hub, {"organizations": {"acme": acme}, "groups": {"operators": ["admin"]}})
     await store.transact(group_roles.apply, "mara", ["operators"], group_roles.SCIM, now)
@@ -170,8 +170,8 @@ async def test_pruning_the_callers_administrator_mapping_does_not_stop_the_apply
     monkeypatch.setattr(operations, "run_batch", synchronize_first)
     monkeypatch.setattr(hub_config, "CHANGES_MAX", 1)
     monkeypatch.setattr(budget, "BATCH_SIZE", 1)
-    await applying.apply(hub.hub, origin, [config_items.to_hub_file(kept)], now, prune=True)
-    assert (there(hub), left(hub)) == (kept, 0)
+    await applying.apply(hub.hub, origin, [config_items.to_hub_file(retained)], now, prune=True)
+    assert (exported_config(hub), count_staged_rows(hub)) == (retained, 0)
     with store.view() as view:
         assert not users.find(view, "mara").admin
 
@@ -184,9 +184,9 @@ async def test_a_failed_batch_does_not_block_later_applies(hub, monkeypatch):
         job = batches.running_job(view)
     with pytest.raises(Invalid, match="publisher hexpm core"):
         await hub.hub.jobs.operations.finish(job)
-    assert left(hub) == 0
+    assert count_staged_rows(hub) == 0
     await apply(hub, {"reserved_names": ["other_*"], "rules": ["deny oak"]})
-    assert there(hub)["reserved_names"] == ["other_*"]
+    assert exported_config(hub)["reserved_names"] == ["other_*"]
 
 
 async def test_staged_steps_hold_no_secret(hub, monkeypatch):
@@ -205,10 +205,10 @@ async def test_abandoned_steps_are_deleted_after_an_hour(hub):
     )
     await store.transact(lambda tx: [tx.put(row) for row in rows])
     assert await TaskRunner().run_once(applying.task(hub.hub))
-    assert left(hub) == 2
+    assert count_staged_rows(hub) == 2
     hub.clock.ahead += 2 * batches.ABANDONED_AFTER
     assert await TaskRunner().run_once(applying.task(hub.hub))
-    assert left(hub) == 0
+    assert count_staged_rows(hub) == 0
 
 
 async def members_by_address(hub, count):
@@ -244,7 +244,7 @@ async def test_a_precondition_that_reads_everything_stays_small(hub, monkeypatch
             tx.get(User, f"firstname.lastname{number}")
 
     await apply(hub, NEW, first=first)
-    assert there(hub) == SHOWN
+    assert exported_config(hub) == SHOWN
     assert max(sizes) < Transaction.SIZE_MAX / 4
 
 
@@ -268,7 +268,7 @@ async def test_a_stalled_apply_of_an_earlier_release_is_finished(hub):
         await apply(hub, OLD)
     hub.clock.ahead += 2 * earlier_applies.IDLE
     await applying.resume(hub.hub)
-    assert (there(hub), left(hub)) == (SHOWN, 0)
+    assert (exported_config(hub), count_staged_rows(hub)) == (SHOWN, 0)
 
 
 async def test_an_invalid_apply_of_an_earlier_release_is_discarded(hub):
@@ -277,7 +277,7 @@ async def test_an_invalid_apply_of_an_earlier_release_is_discarded(hub):
     with capture_logs() as logs:
         await applying.resume(hub.hub)
     assert [each["event"] for each in logs] == ["configuration partially applied"]
-    assert left(hub) == 0
+    assert count_staged_rows(hub) == 0
     assert await apply(hub, OLD) == 1
 
 
@@ -298,5 +298,5 @@ async def test_no_webhook_is_stored_under_a_rotated_root_secret(hub, monkeypatch
     await reencryption.rotate(hub.hub.store, hub.hub.keys.root, b"n" * 64)
     with pytest.raises(StateConflict, match="rotated"):
         await hub.hub.jobs.operations.finish(job)
-    assert "hooks" not in there(hub)["organizations"]["acme"]
-    assert left(hub) == 0
+    assert "hooks" not in exported_config(hub)["organizations"]["acme"]
+    assert count_staged_rows(hub) == 0

@@ -11,7 +11,11 @@ from hexhub.errors import StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.node import hub_config_watcher
 from hexhub.sites.shared.configuration import hub_config as applying
-from tests.hexhub.sites.shared.configuration.test_hub_config_batches import NEW, apply, there
+from tests.hexhub.sites.shared.configuration.test_hub_config_batches import (
+    NEW,
+    apply,
+    exported_config,
+)
 
 NAMES = NEW["reserved_names"]
 
@@ -40,7 +44,7 @@ async def test_a_watched_file_is_reported_as_applied_only_when_complete(hub, mon
     else:
         await operations.finish(job)
     await poll()
-    assert (there(hub)["reserved_names"] == NAMES) is not stopped
+    assert (exported_config(hub)["reserved_names"] == NAMES) is not stopped
     assert status.level == ("bad" if stopped else "ok")
     assert status.state.startswith("partially applied" if stopped else "applied")
 
@@ -62,6 +66,6 @@ async def test_a_plan_that_another_apply_has_outdated_is_refused(hub, monkeypatc
         patch.setattr(applying._Request, "dry_run", overtaken)
         with pytest.raises(StateConflict, match="apply it again"):
             await apply(hub, large)
-    assert there(hub) == other
+    assert exported_config(hub) == other
     await apply(hub, large)
-    assert there(hub) == large
+    assert exported_config(hub) == large

@@ -29,7 +29,7 @@ def state(hub):
         return {(kind.word, name): value for kind in kinds for name, value in kind.there(view)}
 
 
-async def by_hand(hub, text):
+async def configure_manually(hub, text):
     """Configure the hub without leaving anything managed."""
     await apply(hub, text)
     await hub.hub.store.transact(lambda tx: [tx.delete(row) for row in list(tx.scan(AppliedPart))])
@@ -55,7 +55,7 @@ async def test_the_plan_equals_the_effect(hub, seed):
         await hub.user(name)
     choices = Choices(seed)
     for _ in range(seed % 3):
-        await by_hand(hub, json.dumps(choices.hub()))
+        await configure_manually(hub, json.dumps(choices.hub()))
     unmanaged = state(hub)
     for _ in range(12):
         text, before = json.dumps(choices.hub()), state(hub)
@@ -126,7 +126,9 @@ async def test_an_edited_publisher_keeps_its_pinned_ids(hub, prune):
 
 async def test_pruning_an_issuer_does_not_delete_unmanaged_publishers(hub):
     issuer = "issuers: {ci: {url: 'https://ci.example.org', kind: forgejo}}\n"
-    await by_hand(hub, issuer + "publishers: {core: [{issuer: ci, claims: {repository: a/b}}]}")
+    await configure_manually(
+        hub, issuer + "publishers: {core: [{issuer: ci, claims: {repository: a/b}}]}"
+    )
     await apply(hub, issuer)
     with pytest.raises(Invalid, match="hexpm/core uses this issuer"):
         await apply(hub, "rules: [deny oak]", prune=True)

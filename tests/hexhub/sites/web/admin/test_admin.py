@@ -136,10 +136,10 @@ async def test_the_overview_streams_live_statistics(root: Browser) -> None:
 async def test_an_account_is_created_and_its_link_sets_a_password(
     hub: TestHub, root: Browser
 ) -> None:
-    made = await root.send(
+    created = await root.send(
         "/admin/users", "/admin/users/new", username="tomas", email="tomas@example.org"
     )
-    (link,) = re.findall(r"(/password/new\?[^<\"\s]+)", made.text.replace("&amp;", "&"))
+    (link,) = re.findall(r"(/password/new\?[^<\"\s]+)", created.text.replace("&amp;", "&"))
     tomas = Browser(hub)
     await tomas.send(link, "/password/new", password="another good one")
     assert "tomas" in (await tomas.get("/dashboard")).text
@@ -154,13 +154,13 @@ async def test_an_account_is_created_and_its_link_sets_a_password(
 
 
 async def test_the_user_form_shows_validation_errors_and_retains_input(root: Browser) -> None:
-    made = await root.send("/admin/users", "/admin/users/new", username="MARA!", email="nothing")
-    assert made.status == 422
-    assert 'role="alert"' in made.text
-    assert 'value="MARA!"' in made.text
-    assert "Enter an email address such as name@example.com." in made.text
+    created = await root.send("/admin/users", "/admin/users/new", username="MARA!", email="nothing")
+    assert created.status == 422
+    assert 'role="alert"' in created.text
+    assert 'value="MARA!"' in created.text
+    assert "Enter an email address such as name@example.com." in created.text
     assert 'name="username" type="text" value="MARA!" autocomplete="off" required aria-invalid' in (
-        made.text
+        created.text
     )
 
 
@@ -209,22 +209,22 @@ async def test_a_rule_keeps_what_was_typed_and_blocks_everything_only_when_confi
             return [rule.id for rule in view.scan(Rule)]
 
     new = "/admin/rules/new"
-    wrong = await root.send("/admin/rules", new, kind="advisory", severity="bad", pattern="a*")
-    assert wrong.status == 422
-    assert '<option value="advisory" selected>' in wrong.text
-    assert 'value="a*"' in wrong.text
+    rejected = await root.send("/admin/rules", new, kind="advisory", severity="bad", pattern="a*")
+    assert rejected.status == 422
+    assert '<option value="advisory" selected>' in rejected.text
+    assert 'value="a*"' in rejected.text
     both = await root.send("/admin/rules", new, kind="deny", pattern="A!", requirement="none >")
     assert 'id="pattern-wrong"' in both.text
     assert 'id="requirement-wrong"' in both.text
-    asked = await root.send("/admin/rules", new, kind="deny", pattern="**")
-    assert (asked.status, rules()) == (422, [])
-    assert "This rule blocks every package in hexpm" in asked.text
-    await root.submit(asked, new, kind="deny", sure="yes")
+    response = await root.send("/admin/rules", new, kind="deny", pattern="**")
+    assert (response.status, rules()) == (422, [])
+    assert "This rule blocks every package in hexpm" in response.text
+    await root.submit(response, new, kind="deny", sure="yes")
     assert rules() == ["deny **"]
     await root.send("/admin/rules", "/admin/rules/remove")
     assert rules() == []
-    wrong = await root.send("/admin/rules", new, kind="licence", licence="APGL-*")
-    assert (wrong.status, "There is no SPDX license" in wrong.text) == (422, True)
+    rejected = await root.send("/admin/rules", new, kind="licence", licence="APGL-*")
+    assert (rejected.status, "There is no SPDX license" in rejected.text) == (422, True)
     await root.send("/admin/rules", new, kind="licence", licence="AGPL-*")
     assert rules() == ["licence deny AGPL-*"]
     await root.send("/admin/rules", "/admin/rules/remove")
@@ -234,10 +234,10 @@ async def test_a_notice_is_on_every_page_and_in_every_client(hub: TestHub, root:
     await root.send("/admin/notice", "/admin/notice", text="Down <on> Sunday", level="warn")
     page = (await Browser(hub).get("/")).text
     assert "Down &lt;on&gt; Sunday" in page
-    answer = await hub.nobody.get("/api/packages", Accept="application/json")
-    assert "Sunday" in answer.headers["X-Hex-Message"]
-    wrong = await root.send("/admin/notice", "/admin/notice", text='a "quote"', level="warn")
-    assert wrong.status == 422
+    response = await hub.nobody.get("/api/packages", Accept="application/json")
+    assert "Sunday" in response.headers["X-Hex-Message"]
+    rejected = await root.send("/admin/notice", "/admin/notice", text='a "quote"', level="warn")
+    assert rejected.status == 422
     await root.send("/admin/notice", "/admin/notice/clear")
     assert "Sunday" not in (await Browser(hub).get("/")).text
 
@@ -260,8 +260,8 @@ async def test_admin_forms_create_organizations_rules_and_reserved_names(
         assert view.get(Organization, "acme")
         assert [rule.pattern for rule in view.scan(Rule)] == ["left_*"]
         assert [row.pattern for row in view.scan(ReservedName)] == ["acme_*"]
-    asked = await root.get("/admin/rules?name=left_pad&version=1.0.0")
-    assert "left_pad 1.0.0 is blocked" in asked.text
+    response = await root.get("/admin/rules?name=left_pad&version=1.0.0")
+    assert "left_pad 1.0.0 is blocked" in response.text
     await root.send("/admin/rules", "/admin/rules/remove")
     await root.send("/admin/names", "/admin/names/release")
     with hub.hub.store.view() as view:

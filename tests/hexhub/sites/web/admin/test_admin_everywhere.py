@@ -30,7 +30,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 @asynccontextmanager
-async def _node(folder: Path, name: str, nodes: str) -> AsyncIterator[TestHub]:
+async def running_member(folder: Path, name: str, nodes: str) -> AsyncIterator[TestHub]:
     """One of two nodes in this process, with an upstream that nobody can reach."""
     mine = next(each for each in nodes.split(",") if each.startswith(name))
     environ = {
@@ -68,7 +68,7 @@ async def two(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[B
     ports = free_ports(2)
     nodes = ",".join(f"{name}@127.0.0.1:{port}" for name, port in zip("ab", ports, strict=True))
     async with AsyncExitStack() as stack:
-        opening = [stack.enter_async_context(_node(folder, name, nodes)) for name in "ab"]
+        opening = [stack.enter_async_context(running_member(folder, name, nodes)) for name in "ab"]
         async with asyncio.timeout(FORMED_S):
             first, second = await asyncio.gather(*opening)
         await first.user("root", password=PASSWORD, admin=True)
@@ -80,8 +80,8 @@ async def two(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[B
 
 async def test_mirror_settings_apply_on_every_node(two: tuple[Browser, Browser]) -> None:
     here, there = two
-    asked = await there.hub.nobody.get("/packages/elm")
-    assert b"cannot be reached" in asked.body
+    response = await there.hub.nobody.get("/packages/elm")
+    assert b"cannot be reached" in response.body
     await here.send("/admin/upstream", "/admin/upstream", paused="on", wait="777")
     await there.hub.hub.store.barrier()
     shown = (await there.get("/admin/upstream")).text
@@ -97,8 +97,8 @@ async def test_rules_and_notices_apply_on_every_node(two: tuple[Browser, Browser
     await here.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="left_*")
     await here.send("/admin/notice", "/admin/notice", text="Down on Sunday", level="warn")
     await there.hub.hub.store.barrier()
-    asked = await there.get("/admin/rules?repository=hexpm&name=left_pad&version=1.0.0")
-    assert "left_pad 1.0.0 is blocked" in asked.text
+    response = await there.get("/admin/rules?repository=hexpm&name=left_pad&version=1.0.0")
+    assert "left_pad 1.0.0 is blocked" in response.text
     assert "Down on Sunday" in (await there.get("/")).text
 
 

@@ -34,7 +34,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 @dataclass
-class Place:
+class AdminSite:
     """A mirror with backups, its upstream, and an administrator at a browser."""
 
     pair: Pair
@@ -50,7 +50,7 @@ class Place:
         sent = await self.root.send(page, action, *without, **typed)
         return await self.root.open(sent.location) if sent.status == 303 else sent
 
-    async def worked(self, page: Page) -> Page:
+    async def wait_for_job(self, page: Page) -> Page:
         """The page of background work, once it has ended."""
         id = page.address.rpartition("/")[2]
 
@@ -74,7 +74,7 @@ class Place:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def place(
     tmp_path_factory: pytest.TempPathFactory, upstream_keys: tuple[Path, Path]
-) -> AsyncIterator[Place]:
+) -> AsyncIterator[AdminSite]:
     folder = tmp_path_factory.mktemp("place")
     async with mirrors.mirroring(
         folder, upstream_keys, hexhub_backup_dir=str(folder / "backups")
@@ -84,12 +84,12 @@ async def place(
         await browser.sign_in("root", PASSWORD)
         for name in ("elm", "fir", "oak"):
             await pair.publish(name, "1.0.0")
-        yield Place(pair, browser, folder)
+        yield AdminSite(pair, browser, folder)
         assert not pair.hub.faults, pair.hub.faults[0]
 
 
 @pytest_asyncio.fixture(loop_scope="module", autouse=True)
-async def _three_kept(place: Place) -> None:
+async def _three_cached_packages(place: AdminSite) -> None:
     """Every test begins with three packages of the upstream kept, and the upstream there."""
     place.pair.between.fault = None
     for name in ("elm", "fir", "oak"):
@@ -99,7 +99,7 @@ async def _three_kept(place: Place) -> None:
     await place.hub.mirror.copies.flush()
 
 
-async def test_cached_files_are_listed_by_package_and_version(place: Place) -> None:
+async def test_cached_files_are_listed_by_package_and_version(place: AdminSite) -> None:
     listed = (await place.root.get("/admin/kept")).text
     assert all(f"/admin/kept/{name}" in listed for name in ("elm", "fir", "oak"))
     found = (await place.root.get("/admin/kept?q=el")).text
@@ -111,14 +111,14 @@ async def test_cached_files_are_listed_by_package_and_version(place: Place) -> N
     assert (await place.root.get("/admin/kept/nothing")).status == 404
 
 
-async def test_a_background_job_evicts_selected_packages(place: Place) -> None:
+async def test_a_background_job_evicts_selected_packages(place: AdminSite) -> None:
     begun = await place.press("/admin/kept", "/admin/kept/refresh")
     assert begun.status == 422  # nothing was ticked
     token = (await place.root.get("/admin/kept")).form("/admin/kept/refresh").fields["csrf"]
     sent = await place.root.post(
         "/admin/kept/evict", {"csrf": token, "package:elm": "on", "package:oak": "on"}
     )
-    page = await place.worked(Page(sent.location, sent.answer))
+    page = await place.wait_for_job(Page(sent.location, sent.answer))
     assert "2 of 2 packages" in page.text
     assert not {path for path in place.kept() if "elm" in path or "oak" in path}
     assert "tarballs/fir-1.0.0.tar" in place.kept()
@@ -126,18 +126,18 @@ async def test_a_background_job_evicts_selected_packages(place: Place) -> None:
     assert place.audited("mirror.evict")
 
 
-async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: Place) -> None:
+async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: AdminSite) -> None:
     refreshed = await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
-    page = await place.worked(refreshed)
+    page = await place.wait_for_job(refreshed)
     assert "1 of 1 package" in page.text
     assert "none changed" in page.text
     await place.pair.publish("elm", "1.1.0")
-    again = await place.worked(
+    again = await place.wait_for_job(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
     )
     assert "elm: changed upstream" in again.text
     await place.press("/admin/upstream", "/admin/upstream", paused="on")
-    failed = await place.worked(
+    failed = await place.wait_for_job(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="fir")
     )
     assert "1 failure" in failed.text
@@ -145,14 +145,14 @@ async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: Plac
     await place.press("/admin/upstream", "/admin/upstream", "paused")
 
 
-async def test_one_cached_version_is_evicted_immediately(place: Place) -> None:
+async def test_one_cached_version_is_evicted_immediately(place: AdminSite) -> None:
     sent = await place.root.send("/admin/kept/fir", "/admin/kept/fir/forget", version="1.0.0")
     assert sent.status == 303
     assert "tarballs/fir-1.0.0.tar" not in place.kept()
     assert "packages/fir" in place.kept()
 
 
-async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: Place) -> None:
+async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: AdminSite) -> None:
     published = await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     assert published.status == 422  # the guard: the upstream has it
     warning = await place.press(
@@ -174,27 +174,27 @@ async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: Place)
     assert place.audited("package.remove")
 
 
-async def test_the_upstream_test_verifies_signatures(place: Place) -> None:
-    asked = await place.press("/admin/upstream", "/admin/upstream/test")
-    assert "3 names, signature verified with SHA256:" in asked.text
-    assert asked.text.count("signature verified with SHA256:") == 2
-    assert "valid JSON" in asked.text
+async def test_the_upstream_test_verifies_signatures(place: AdminSite) -> None:
+    response = await place.press("/admin/upstream", "/admin/upstream/test")
+    assert "3 names, signature verified with SHA256:" in response.text
+    assert response.text.count("signature verified with SHA256:") == 2
+    assert "valid JSON" in response.text
 
 
 async def test_the_upstream_test_reports_a_wrong_signing_key(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+    place: AdminSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(place.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
-    asked = await place.press("/admin/upstream", "/admin/upstream/test")
-    assert "invalid response" in asked.text
-    assert "signature verified" not in asked.text
+    response = await place.press("/admin/upstream", "/admin/upstream/test")
+    assert "invalid response" in response.text
+    assert "signature verified" not in response.text
 
 
-async def test_mirror_settings_apply_immediately_and_are_audited(place: Place) -> None:
-    wrong = await place.press("/admin/upstream", "/admin/upstream", wait="70000", quota="much")
-    assert wrong.status == 422
-    assert wrong.text.count('class="wrong"') == 2
-    assert 'value="70000"' in wrong.text
+async def test_mirror_settings_apply_immediately_and_are_audited(place: AdminSite) -> None:
+    rejected = await place.press("/admin/upstream", "/admin/upstream", wait="70000", quota="much")
+    assert rejected.status == 422
+    assert rejected.text.count('class="wrong"') == 2
+    assert 'value="70000"' in rejected.text
     await place.press("/admin/upstream", "/admin/upstream", paused="on", connections="3")
     await place.pair.publish("new", "1.0.0")
     assert (await place.pair.get("/tarballs/new-1.0.0.tar")).status in (502, 503, 504)
@@ -206,7 +206,7 @@ async def test_mirror_settings_apply_immediately_and_are_audited(place: Place) -
 
 
 async def test_the_storage_test_reports_its_result_and_leaves_no_object(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+    place: AdminSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = place.pair.hub.traces()
     tried = await place.press("/admin/storage", "/admin/storage/test")
@@ -224,21 +224,21 @@ async def test_the_storage_test_reports_its_result_and_leaves_no_object(
     assert "no space left" in failed.text
 
 
-async def test_stored_objects_are_counted_in_the_background(place: Place) -> None:
-    page = await place.worked(await place.press("/admin/storage", "/admin/storage/count"))
+async def test_stored_objects_are_counted_in_the_background(place: AdminSite) -> None:
+    page = await place.wait_for_job(await place.press("/admin/storage", "/admin/storage/count"))
     count = len([path for path in place.pair.hub.traces() if path.startswith("storage/")])
     assert f"{count} objects" in page.text
 
 
-async def test_a_backup_is_created_listed_verified_and_downloaded(place: Place) -> None:
-    made = await place.worked(await place.press("/admin/backups", "/admin/backups/new"))
-    (file,) = re.findall(r"hexhub-\d{8}T\d{6}Z\.tar\.gz", made.text)
+async def test_a_backup_is_created_listed_verified_and_downloaded(place: AdminSite) -> None:
+    created = await place.wait_for_job(await place.press("/admin/backups", "/admin/backups/new"))
+    (file,) = re.findall(r"hexhub-\d{8}T\d{6}Z\.tar\.gz", created.text)
     path = place.folder / "backups" / file
     listed = (await place.root.get("/admin/backups")).text
     assert file in listed
     assert "Retention: 7 backups" in listed
     assert listed.count("badge good") == 1  # what came of it, for all nodes to tell
-    verified = await place.worked(
+    verified = await place.wait_for_job(
         await place.press("/admin/backups", "/admin/backups/verify", file=file)
     )
     assert "Backup verified:" in verified.text
@@ -251,14 +251,14 @@ async def test_a_backup_is_created_listed_verified_and_downloaded(place: Place) 
         assert refused.status == 404
     whole = path.read_bytes()
     path.write_bytes(whole[: len(whole) // 2])
-    cut = await place.worked(
+    cut = await place.wait_for_job(
         await place.press("/admin/backups", "/admin/backups/verify", file=file)
     )
     assert "badge bad" in cut.text
     assert "cannot be read as a backup" in cut.text
 
 
-async def test_a_job_reports_progress_and_can_be_stopped(place: Place) -> None:
+async def test_a_job_reports_progress_and_can_be_stopped(place: AdminSite) -> None:
     going, never = asyncio.Event(), asyncio.Event()
 
     async def work(progress: Progress) -> str:
@@ -273,11 +273,11 @@ async def test_a_job_reports_progress_and_can_be_stopped(place: Place) -> None:
     with pytest.raises(StateConflict):
         await begin(OPERATOR, "mirror.refresh", "everything", work)
 
-    def told() -> bool:
+    def has_progress() -> bool:
         with place.hub.store.view() as view:
             return bool(jobs.find(view, id).done == 3)
 
-    await eventually(told)
+    await eventually(has_progress)
     page = await place.root.get(f"/admin/jobs/{id}")
     assert "3 of 10 packages" in page.text
     assert "three are done" in page.text
@@ -293,7 +293,7 @@ async def test_a_job_reports_progress_and_can_be_stopped(place: Place) -> None:
 
 
 @pytest.mark.parametrize("change", [{"disabled": True}, {"admin": False}])
-async def test_a_job_stops_when_its_user_loses_access(place: Place, change) -> None:
+async def test_a_job_stops_when_its_user_loses_access(place: AdminSite, change) -> None:
     store, now, finish = place.hub.store, place.hub.now(), asyncio.Event()
     user = User(username="leaving", admin=True, created_at=now, updated_at=now)
     await store.transact(lambda tx: tx.put(user))
@@ -323,7 +323,7 @@ async def test_a_job_stops_when_its_user_loses_access(place: Place, change) -> N
     assert (stops[-1].by, stops[-1].params["about"]) == ("operator", "stoppable")
 
 
-async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(place: Place) -> None:
+async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(place: AdminSite) -> None:
     long_ago = place.hub.now() - 2 * jobs.HEARTBEAT_TIMEOUT
     row = Job(id="0-gone", kind="backup.create", node="gone", started_at=long_ago, seen_at=long_ago)
     await place.hub.store.transact(jobs.begin, OPERATOR, row)
@@ -333,7 +333,7 @@ async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(place: Place) -
     assert (await place.root.get("/admin/jobs/nothing")).status == 404
 
 
-async def test_job_history_is_limited(place: Place) -> None:
+async def test_job_history_is_limited(place: AdminSite) -> None:
     now = place.hub.now()
     for number in range(jobs.HISTORY_MAX + 3):
         row = Job(
@@ -350,17 +350,19 @@ async def test_job_history_is_limited(place: Place) -> None:
         assert view.count(Job) == jobs.HISTORY_MAX
 
 
-async def test_a_failed_job_shows_its_error(place: Place) -> None:
+async def test_a_failed_job_shows_its_error(place: AdminSite) -> None:
     async def fails(progress: Progress) -> str:
         raise StorageFull("no space left")
 
     async def crashes(progress: Progress) -> str:
         raise ZeroDivisionError
 
-    for work, said in ((fails, "no space left"), (crashes, "An unexpected error")):
-        id = await place.hub.jobs.begin(OPERATOR, "storage.count", said, work)
-        page = await place.worked(Page(f"/admin/jobs/{id}", (await place.root.get("/")).answer))
-        assert said in page.text
+    for work, message in ((fails, "no space left"), (crashes, "An unexpected error")):
+        id = await place.hub.jobs.begin(OPERATOR, "storage.count", message, work)
+        page = await place.wait_for_job(
+            Page(f"/admin/jobs/{id}", (await place.root.get("/")).answer)
+        )
+        assert message in page.text
         assert "badge bad" in page.text
 
 

@@ -27,13 +27,13 @@ async def test_an_administrator_sets_a_quota_that_members_can_see(hub: TestHub) 
     assert "of 2 MiB" in (await member.get("/orgs/acme")).text
     assert (await mara.publish(package("other"), repository="acme")).status == 422
 
-    wrong = await root.send(PAGE, ACTION, repository="acme", mebibytes="many", packages="")
-    assert wrong.status == 422
+    rejected = await root.send(PAGE, ACTION, repository="acme", mebibytes="many", packages="")
+    assert rejected.status == 422
     await root.send(PAGE, ACTION, repository="acme", mebibytes="", packages="")
     with hub.hub.store.view() as view:
         assert view.get(Quota, "acme") is None
-        told = [row for row in view.scan(AuditRecord) if row.action.startswith("quota.")]
-    assert [(row.action, row.user) for row in told] == [
+        records = [row for row in view.scan(AuditRecord) if row.action.startswith("quota.")]
+    assert [(row.action, row.user) for row in records] == [
         ("quota.set", "root"),
         ("quota.remove", "root"),
     ]

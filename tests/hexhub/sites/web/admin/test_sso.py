@@ -109,10 +109,10 @@ async def test_a_trial_sign_in_shows_claims_and_roles_without_changing_data(hub,
 
 
 @pytest.mark.parametrize(
-    ("missing", "said"),
+    ("missing", "message"),
     [("keep", "remain unchanged: the provider sends"), ("none", "claim is missing")],
 )
-async def test_a_trial_sign_in_reports_a_missing_groups_claim(tmp_path, acme, missing, said):
+async def test_a_trial_sign_in_reports_a_missing_groups_claim(tmp_path, acme, missing, message):
     del acme.person["groups"]
     settings = providers.settings(acme) | {"hexhub_oidc_missing_groups": missing}
     async with hubs.running(tmp_path, **settings) as hub:
@@ -120,7 +120,7 @@ async def test_a_trial_sign_in_reports_a_missing_groups_claim(tmp_path, acme, mi
         await hub.user("root", password=PASSWORD, admin=True)
         browser = Browser(hub)
         await browser.sign_in("root", PASSWORD)
-        assert said in (await visit(browser, acme, "/login/sso?trial")).text
+        assert message in (await visit(browser, acme, "/login/sso?trial")).text
 
 
 async def test_a_test_that_fails_names_the_cause(hub, acme, root):

@@ -9,23 +9,23 @@ from xml.etree import ElementTree
 import pytest
 
 from hexhub.sites.web.browse import sitemap
-from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import docs, package
 
 
-def addresses(answer: Answer) -> list[str]:
-    assert answer.status == 200
+def addresses(response: Response) -> list[str]:
+    assert response.status == 200
     place = "{http://www.sitemaps.org/schemas/sitemap/0.9}loc"
-    return [str(each.text) for each in ElementTree.fromstring(answer.body).iter(place)]
+    return [str(each.text) for each in ElementTree.fromstring(response.body).iter(place)]
 
 
 async def test_the_sitemap_is_cached_until_a_package_changes(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    made = []
+    created = []
 
     def counted(*given: object) -> Iterator[str]:
-        made.append(given)
+        created.append(given)
         return rows(*given)  # type: ignore[arg-type]
 
     rows = sitemap._rows
@@ -34,12 +34,12 @@ async def test_the_sitemap_is_cached_until_a_package_changes(
     first = await hub.nobody.get("/sitemap.xml")
     assert addresses(first) == [f"{hub.hub.url}/packages/acorn"]
     again = await hub.nobody.get("/sitemap.xml", If_None_Match=first.headers["ETag"])
-    assert (again.status, len(made)) == (304, 1)
+    assert (again.status, len(created)) == (304, 1)
     await mara.publish(package("oak"))
     await mara.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
     packed = await hub.nobody.get("/sitemap.xml", Accept_Encoding="gzip")
     assert b"/docs/oak/</loc>" in gzip.decompress(packed.body)
-    assert len(made) == 2
+    assert len(created) == 2
 
 
 async def test_a_large_sitemap_is_split_and_indexed(

@@ -33,12 +33,14 @@ async def browser(hub: TestHub) -> Browser:
     return browser
 
 
-async def made(browser: Browser, kind: str, page: str = "/packages/acme/core") -> tuple[str, str]:
+async def create_subscription(
+    browser: Browser, kind: str, page: str = "/packages/acme/core"
+) -> tuple[str, str]:
     """The path and the key of an address that the package's page made."""
     form = page.replace("/packages/", "/follow/" if page.count("/") > 2 else "/follow/hexpm/")
-    answer = await browser.send(page, form, kind=kind)
-    assert answer.status == 200
-    found = ADDRESS.search(answer.text)
+    response = await browser.send(page, form, kind=kind)
+    assert response.status == 200
+    found = ADDRESS.search(response.text)
     assert found is not None
     return found[1], found[2]
 
@@ -46,36 +48,36 @@ async def made(browser: Browser, kind: str, page: str = "/packages/acme/core") -
 async def test_a_readme_shows_the_badge_of_a_private_package(
     hub: TestHub, browser: Browser
 ) -> None:
-    path, key = await made(browser, "badge")
+    path, key = await create_subscription(browser, "badge")
     assert path == "/packages/acme/core/badge.svg"
     assert (await hub.nobody.get(path)).status == 404
 
-    answer = await hub.nobody.get(f"{path}?key={key}")
+    response = await hub.nobody.get(f"{path}?key={key}")
 
-    assert (answer.status, answer.headers["Content-Type"]) == (200, "image/svg+xml")
-    assert b"v1.2.0" in answer.body
-    assert answer.headers["Cache-Control"].startswith("private")
-    assert answer.headers["Referrer-Policy"] == "no-referrer"
+    assert (response.status, response.headers["Content-Type"]) == (200, "image/svg+xml")
+    assert b"v1.2.0" in response.body
+    assert response.headers["Cache-Control"].startswith("private")
+    assert response.headers["Referrer-Policy"] == "no-referrer"
     other = await hub.nobody.get(f"{path}?show=license&key={key}")
     assert b"license" in other.body
 
 
 async def test_a_feed_reader_follows_a_private_package(hub: TestHub, browser: Browser) -> None:
-    path, key = await made(browser, "feed")
+    path, key = await create_subscription(browser, "feed")
     assert path == "/feeds/packages/acme/core.xml"
 
-    answer = await hub.nobody.get(f"{path}?key={key}")
+    response = await hub.nobody.get(f"{path}?key={key}")
 
-    assert (answer.status, answer.headers["Referrer-Policy"]) == (200, "no-referrer")
-    assert answer.headers["Cache-Control"].startswith("private")
-    links = ElementTree.fromstring(answer.body).findall("{http://www.w3.org/2005/Atom}link")
+    assert (response.status, response.headers["Referrer-Policy"]) == (200, "no-referrer")
+    assert response.headers["Cache-Control"].startswith("private")
+    links = ElementTree.fromstring(response.body).findall("{http://www.w3.org/2005/Atom}link")
     assert [link.get("rel") for link in links] == ["alternate"]
-    assert key.encode() not in answer.body
+    assert key.encode() not in response.body
 
 
 async def test_a_badge_or_feed_key_grants_no_other_access(hub: TestHub, browser: Browser) -> None:
-    _, badge = await made(browser, "badge")
-    _, feed = await made(browser, "feed")
+    _, badge = await create_subscription(browser, "badge")
+    _, feed = await create_subscription(browser, "feed")
     for key, path in (
         (badge, "/feeds/packages/acme/core.xml"),
         (badge, "/packages/acme/other/badge.svg"),
@@ -84,9 +86,9 @@ async def test_a_badge_or_feed_key_grants_no_other_access(hub: TestHub, browser:
         (feed, "/packages/acme/core"),
         (feed, "/packages/acme/core/1.2.0/files"),
     ):
-        answer = await hub.nobody.get(f"{path}?key={key}", Accept="text/html")
-        assert answer.status == 404, path
-        assert b"tomas" not in answer.body
+        response = await hub.nobody.get(f"{path}?key={key}", Accept="text/html")
+        assert response.status == 404, path
+        assert b"tomas" not in response.body
     assert b"core" not in (await hub.nobody.get(f"/feeds/releases.xml?key={feed}")).body
     for key in (badge, feed):
         for path in ("/api/users/me", "/api/packages", "/api/repos/acme/packages/core"):
@@ -105,7 +107,7 @@ async def test_an_api_key_is_not_accepted_in_a_url(hub: TestHub, browser: Browse
 async def test_a_badge_key_is_listed_and_revoked_on_the_dashboard(
     hub: TestHub, browser: Browser
 ) -> None:
-    path, key = await made(browser, "badge")
+    path, key = await create_subscription(browser, "badge")
     page = await browser.get("/dashboard/keys")
     assert "badge-acme-core" in page.text
     assert key not in page.text
@@ -116,7 +118,7 @@ async def test_a_badge_key_is_listed_and_revoked_on_the_dashboard(
 
 
 async def test_leaving_the_organization_revokes_a_feed_key(hub: TestHub, browser: Browser) -> None:
-    path, key = await made(browser, "feed")
+    path, key = await create_subscription(browser, "feed")
     await hub.hub.store.transact(
         organizations.remove_member, OPERATOR, "acme", "tomas", hub.hub.now()
     )
@@ -129,12 +131,12 @@ async def test_leaving_the_organization_revokes_a_feed_key(hub: TestHub, browser
 async def test_subscription_keys_are_absent_from_logs_and_metrics(
     hub: TestHub, browser: Browser, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    path, key = await made(browser, "badge")
+    path, key = await create_subscription(browser, "badge")
     await hub.nobody.get(f"{path}?key={key}")
     await hub.nobody.get(f"/feeds/packages/acme/core.xml?key={key}")
     metrics = await hub.nobody.get("/metrics")
-    said = capfd.readouterr()
-    assert key not in said.out + said.err + metrics.body.decode()
+    output = capfd.readouterr()
+    assert key not in output.out + output.err + metrics.body.decode()
 
 
 async def test_non_members_cannot_create_a_subscription_key(hub: TestHub, browser: Browser) -> None:
@@ -143,8 +145,8 @@ async def test_non_members_cannot_create_a_subscription_key(hub: TestHub, browse
     page: Page = await eve.sign_in("eve", PASSWORD)
     page = await eve.open("/dashboard")
     csrf = page.form("/dashboard/profile").fields["csrf"]
-    answer = await eve.post("/follow/acme/core", {"csrf": csrf, "kind": "feed"})
-    assert answer.status == 404
+    response = await eve.post("/follow/acme/core", {"csrf": csrf, "kind": "feed"})
+    assert response.status == 404
 
 
 async def test_a_closed_hub_serves_a_public_badge_only_with_its_key(
@@ -155,7 +157,7 @@ async def test_a_closed_hub_serves_a_public_badge_only_with_its_key(
         await mara.publish(package("ecto"))
         browser = Browser(hub)
         await browser.sign_in("mara", PASSWORD)
-        path, key = await made(browser, "badge", "/packages/ecto")
+        path, key = await create_subscription(browser, "badge", "/packages/ecto")
         assert (await hub.nobody.get(path)).status == 303
         assert (await hub.nobody.get(f"{path}?key={key}")).status == 200
         assert (await hub.nobody.get(f"{path}?key={'0' * 32}")).status == 404

@@ -52,9 +52,9 @@ async def test_a_cross_site_form_does_not_save_its_input(hub: TestHub, mara: Per
     assert "hexhub-typed" not in stranger.cookies
 
 
-@pytest.mark.parametrize("kept", ["x", "eJw=", "%", "W10=", "a" * 5000])
-async def test_a_malformed_saved_form_cookie_is_ignored(browser: Browser, kept: str) -> None:
-    browser.cookies["hexhub-typed"] = kept
+@pytest.mark.parametrize("stored", ["x", "eJw=", "%", "W10=", "a" * 5000])
+async def test_a_malformed_saved_form_cookie_is_ignored(browser: Browser, stored: str) -> None:
+    browser.cookies["hexhub-typed"] = stored
     assert (await browser.get("/orgs")).status == 200
 
 

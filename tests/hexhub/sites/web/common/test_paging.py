@@ -34,11 +34,11 @@ async def test_pagination_reaches_every_entry(
         if "keys" in address:
             path = "/api/keys" if "dashboard" in address else "/api/orgs/forest/keys"
             permissions = [{"domain": "repository", "resource": "forest"}]
-            answer = await mara.post(path, {"name": name, "permissions": permissions})
+            response = await mara.post(path, {"name": name, "permissions": permissions})
         else:
             repository = "forest" if "forest" in address else None
-            answer = await mara.publish(package(name), repository=repository)
-        assert answer.status == 201, answer.body
+            response = await mara.publish(package(name), repository=repository)
+        assert response.status == 201, response.body
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
     found: list[str] = []

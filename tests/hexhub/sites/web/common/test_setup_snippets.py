@@ -19,9 +19,9 @@ URL = "https://hub.example"
 
 
 async def page(hub: TestHub, path: str) -> str:
-    answer = await hub.nobody.get(path, Accept="text/html")
-    assert answer.status == 200
-    return re.sub("<[^>]+>", "", answer.body.decode())
+    response = await hub.nobody.get(path, Accept="text/html")
+    assert response.status == 200
+    return re.sub("<[^>]+>", "", response.body.decode())
 
 
 async def commands(hub: TestHub, path: str) -> str:

@@ -50,11 +50,11 @@ async def test_the_form_creates_and_validates_a_chat_webhook(
     assert (await browser.get(one)).status == 404
 
     typed = {"url": "ftp://x", "format": "teams", "which": "some", "event:key.*": "on"}
-    wrong = await browser.send(base, base, "event:docs.*", **typed)
-    assert wrong.status == 422
-    for kept in ('value="ftp://x"', '"teams" selected', 'name="event:key.*" checked'):
-        assert kept in wrong.text
-    assert 'name="event:docs.*" checked' not in wrong.text
+    rejected = await browser.send(base, base, "event:docs.*", **typed)
+    assert rejected.status == 422
+    for retained in ('value="ftp://x"', '"teams" selected', 'name="event:key.*" checked'):
+        assert retained in rejected.text
+    assert 'name="event:docs.*" checked' not in rejected.text
 
 
 async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
@@ -65,8 +65,8 @@ async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
     await browser.sign_in("root", PASSWORD)
     async with receiver() as inbox, sending(hub):
         inbox.says = "<script>alert(1)</script>"
-        made = await browser.send(base, base, url=inbox.url, which="some")
-        assert "whsec_" in made.text
+        created = await browser.send(base, base, url=inbox.url, which="some")
+        assert "whsec_" in created.text
         with hub.hub.store.view() as view:
             (row,) = view.scan(Hook)
         one = f"{base}/{row.id}"

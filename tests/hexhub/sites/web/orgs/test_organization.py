@@ -54,8 +54,8 @@ def policies(hub: TestHub) -> list[Policy]:
 async def test_a_policy_is_created_signed_changed_and_deleted(
     hub: TestHub, browser: Browser
 ) -> None:
-    answer = await browser.send(TAB, PUT, visibility="private", **STRICT)
-    assert (answer.status, answer.location) == (303, TAB)
+    response = await browser.send(TAB, PUT, visibility="private", **STRICT)
+    assert (response.status, response.location) == (303, TAB)
     (policy,) = policies(hub)
     assert (policy.name, policy.description, policy.visibility) == (
         "strict",
@@ -100,16 +100,16 @@ async def test_a_policy_is_created_signed_changed_and_deleted(
 async def test_the_policy_form_shows_errors_and_retains_input(
     hub: TestHub, browser: Browser
 ) -> None:
-    for wrong, said in (
+    for invalid, message in (
         ({"policy": "no"}, "name: has invalid format"),
         ({"hexpm__cooldown": "soon"}, "cooldown: must be 0, or a number and d, w or mo"),
         ({"hexpm__overrides": "jason"}, "exceptions: each line needs an action, a package"),
         ({"hexpm__overrides": "allow jason nonsense"}, "exceptions: requirement: is invalid"),
         ({"visibility": "secret"}, "visibility: must be one of private, public"),
     ):
-        page = await browser.send(TAB, PUT, **{"visibility": "private", **STRICT, **wrong})
+        page = await browser.send(TAB, PUT, **{"visibility": "private", **STRICT, **invalid})
         assert page.status == 422
-        assert said in page.text.lower()
+        assert message in page.text.lower()
         assert 'value="What may be used"' in page.text
     assert policies(hub) == []
 
@@ -165,7 +165,7 @@ async def test_reauthentication_from_any_form_returns_to_an_existing_page(
     values = {"repository": "acme", "name": "acme", "action": "remove", "who": "tomas"}
     values["version"] = "1.0.0"
     values["id"] = hook.id
-    asked = 0
+    request_count = 0
     for route in web.routes():
         if route.method != "POST" or "password lately" not in route.allow.name:
             continue
@@ -181,6 +181,6 @@ async def test_reauthentication_from_any_form_returns_to_an_existing_page(
         # that of a release only while it waits for its approval.
         alone = path == "/oauth/authorize" or "/sso/" in path or path.startswith("/staged/")
         assert landed.status == 200 or alone, path
-        asked += 1
+        request_count += 1
         hub.clock.ahead += timedelta(hours=2)
-    assert asked >= 15
+    assert request_count >= 15

@@ -27,8 +27,8 @@ async def browser(hub: TestHub) -> Browser:
 async def test_a_form_grants_and_withdraws_a_keys_admin_permission(
     hub: TestHub, browser: Browser
 ) -> None:
-    made = await browser.send(TAB, "/orgs/acme/keys", key="ci", may="write")
-    (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", made.text))
+    created = await browser.send(TAB, "/orgs/acme/keys", key="ci", may="write")
+    (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", created.text))
     key = Person(hub, "acme", secret)
     role = "/api/orgs/acme/members/tomas"
     assert (await key.post(role, {"role": "read"})).status == 403
@@ -44,8 +44,8 @@ async def test_a_form_grants_and_withdraws_a_keys_admin_permission(
 async def test_keys_created_by_a_removed_member_are_flagged(hub: TestHub, browser: Browser) -> None:
     tomas = await hub.key("tomas", "api")
     fetching = [{"domain": "repository", "resource": "acme"}]
-    made = await tomas.post("/api/orgs/acme/keys", {"name": "build", "permissions": fetching})
-    assert made.status == 201
+    created = await tomas.post("/api/orgs/acme/keys", {"name": "build", "permissions": fetching})
+    assert created.status == 201
     page = await browser.open(TAB)
     assert "no longer a member" not in page.text
     gone = await browser.send("/orgs/acme?show=members", "/orgs/acme/members/tomas", role="")

@@ -88,14 +88,14 @@ async def test_the_last_administrator_cannot_be_demoted(acme: Browser) -> None:
     page = await acme.get("/orgs/acme?show=members")
     assert "/orgs/acme/members/mara" not in [form.action for form in page.forms()]
     fields = page.form("/logout").fields | {"role": "read"}
-    kept = await acme.post("/orgs/acme/members/mara", fields)
-    assert kept.status == 422
-    assert 'role="alert"' in kept.text
+    refused = await acme.post("/orgs/acme/members/mara", fields)
+    assert refused.status == 422
+    assert 'role="alert"' in refused.text
 
 
 async def test_a_key_of_an_organization_reads_its_packages(hub: TestHub, acme: Browser) -> None:
-    made = await acme.send("/orgs/acme?show=keys", "/orgs/acme/keys", key="ci", may="read")
-    (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", made.text))
+    created = await acme.send("/orgs/acme?show=keys", "/orgs/acme/keys", key="ci", may="read")
+    (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", created.text))
     machine = hubs.Person(hub, "acme", secret)
     assert (await machine.get("/repos/acme/names")).status == 200
     await acme.send("/orgs/acme?show=keys", "/orgs/acme/keys/revoke", key="ci")

@@ -54,8 +54,8 @@ async def test_projects_are_searchable_by_package_and_version(browser: Browser) 
     found = (await browser.get("/projects?package=acorn&versions=%3C+1.1")).text
     assert "2 branches with acorn &lt; 1.1" in found
     assert "No matching dependencies" in (await browser.get("/projects?package=birch")).text
-    wrong = (await browser.get("/projects?package=acorn&versions=old")).text
-    assert "such as &lt; 2.1 or ~&gt; 1.4" in wrong
+    invalid = (await browser.get("/projects?package=acorn&versions=old")).text
+    assert "such as &lt; 2.1 or ~&gt; 1.4" in invalid
 
 
 async def test_a_project_is_hidden_from_non_members_and_can_be_removed(

@@ -49,7 +49,7 @@ async def test_a_package_that_exists_has_its_publishers_on_its_own_page(acme: Br
 
 
 @pytest.mark.parametrize(
-    ("wrong", "field"),
+    ("invalid", "field"),
     [
         ({"package": "No Name"}, "package"),
         ({"sources": ""}, "sources"),
@@ -58,11 +58,11 @@ async def test_a_package_that_exists_has_its_publishers_on_its_own_page(acme: Br
     ],
 )
 async def test_a_publisher_form_error_appears_at_its_field(
-    acme: Browser, wrong: dict[str, str], field: str
+    acme: Browser, invalid: dict[str, str], field: str
 ) -> None:
-    answer = await acme.send(PAGE, PAGE, **({"package": "core"} | JOB | wrong))
-    assert answer.status == 422
-    assert f'id="{field}-wrong" role="alert"' in answer.text
+    response = await acme.send(PAGE, PAGE, **({"package": "core"} | JOB | invalid))
+    assert response.status == 422
+    assert f'id="{field}-wrong" role="alert"' in response.text
 
 
 async def test_only_administrators_see_and_change_it(hub: TestHub, acme: Browser) -> None:
@@ -88,8 +88,8 @@ async def test_the_first_publish_creates_the_package_and_logs_its_provenance(
             sha="3f2c1a9e5b",
             workflow_ref="acme/core/.github/workflows/publish.yml@refs/tags/v1.0.0",
         )
-        answer = await hub.nobody.post("/api/trusted-publishing/token", {"jwt": token})
-    job = Person(hub, None, answer.value["token"])
+        response = await hub.nobody.post("/api/trusted-publishing/token", {"jwt": token})
+    job = Person(hub, None, response.value["token"])
     assert (await job.publish(package("core"), repository="acme")).status == 201
     assert "publish.yml<" not in (await acme.get(PAGE)).text
     built = "Built from acme/core at 3f2c1a9 by publish.yml"

@@ -61,8 +61,8 @@ async def member(hub):
     await hub.organization("acme", user)
     for version in ("1.0.0", "1.1.0"):
         hub.clock.ahead += timedelta(hours=2)
-        made = tarball("core", version, {"mix.exs": version.encode()})
-        assert (await user.publish(made, repository="acme")).status == 201
+        archive_bytes = tarball("core", version, {"mix.exs": version.encode()})
+        assert (await user.publish(archive_bytes, repository="acme")).status == 201
     return user, browser
 
 
@@ -273,8 +273,8 @@ async def test_a_dependency_without_an_installable_match_is_reported(pair):
     await pair.hub.organization("acme", user)
     needs = {"core": Requirement("~> 1.0", repository="acme")}
     for name, requirements in (("core", None), ("shop", needs)):
-        made = tarball(name, "1.0.0", {"a": b"a"}, requirements=requirements)
-        assert (await user.publish(made, repository="acme")).status == 201
+        archive_bytes = tarball(name, "1.0.0", {"a": b"a"}, requirements=requirements)
+        assert (await user.publish(archive_bytes, repository="acme")).status == 201
     await add_rule(pair.hub, "deny core", "acme")
     assert "dependency acme/core ~> 1.0 is blocked" in text(
         await browser.get("/packages/acme/shop")

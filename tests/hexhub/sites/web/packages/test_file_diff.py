@@ -12,9 +12,9 @@ SCRIPT = b"#!/bin/sh\nexit 0\n"
 
 
 async def text(hub: TestHub, path: str) -> str:
-    answer = await hub.nobody.get(path, Accept="text/html")
-    assert answer.status == 200
-    return unescape(re.sub("<[^>]*>", "", answer.body.decode()))
+    response = await hub.nobody.get(path, Accept="text/html")
+    assert response.status == 200
+    return unescape(re.sub("<[^>]*>", "", response.body.decode()))
 
 
 async def test_a_latin_1_source_is_shown_and_compared(hub: TestHub, mara: Person) -> None:
@@ -42,14 +42,14 @@ async def test_a_diff_reports_mode_encoding_and_line_ending_changes(
     )
     diff = await text(hub, "/diff/oak/1.0.0..1.1.0")
     assert "5 files changed" in diff
-    for said in (
+    for message in (
         "Now executable: permissions 644 → 755.",
         "Line endings: CRLF → LF.",
         "Encoding: UTF-8 → Latin-1.",
         "Newline at end of file removed.",
         "Symbolic link. The diff shows its target.",
     ):
-        assert said in diff
+        assert message in diff
 
 
 async def test_a_diff_reports_a_change_to_or_from_a_symlink(hub: TestHub, mara: Person) -> None:

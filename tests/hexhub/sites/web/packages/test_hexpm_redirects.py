@@ -34,22 +34,25 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     ],
 )
 async def test_hexpm_style_urls_redirect_to_hub_pages(hub: TestHub, known: str, here: str) -> None:
-    answer = await hub.nobody.get(known, Accept="text/html")
-    assert (answer.status, answer.headers["Location"]) == (302, here)
+    response = await hub.nobody.get(known, Accept="text/html")
+    assert (response.status, response.headers["Location"]) == (302, here)
     assert (await hub.nobody.get(here, Accept="text/html")).status == 200
 
 
 async def test_subpages_redirect_without_revealing_a_private_package(hub: TestHub) -> None:
     for package_path in ("/packages/forest/cone", "/packages/a%0Ab", "/packages/forest/cone/1.0.0"):
-        answer = await hub.nobody.get(f"{package_path}/versions", Accept="text/html")
-        assert (answer.status, answer.headers["Location"]) == (302, f"{package_path}?show=versions")
+        response = await hub.nobody.get(f"{package_path}/versions", Accept="text/html")
+        assert (response.status, response.headers["Location"]) == (
+            302,
+            f"{package_path}?show=versions",
+        )
     assert (await hub.nobody.get("/packages/forest/cone/other", Accept="text/html")).status == 404
 
 
 async def test_the_phoenix_dashboard_url_redirects_to_admin(hub: TestHub) -> None:
     for path in ("/dev/dashboard", "/dev/dashboard/home"):
-        answer = await hub.nobody.get(path, Accept="text/html")
-        assert (answer.status, answer.headers["Location"]) == (302, "/admin")
+        response = await hub.nobody.get(path, Accept="text/html")
+        assert (response.status, response.headers["Location"]) == (302, "/admin")
 
 
 async def test_a_private_package_does_not_shadow_a_public_subpage_for_anonymous_users(
@@ -59,18 +62,18 @@ async def test_a_private_package_does_not_shadow_a_public_subpage_for_anonymous_
     await mara.publish(package("acorn"))
     await mara.publish(package("versions"), repository="acorn")
 
-    answer = await hub.nobody.get("/packages/acorn/versions", Accept="text/html")
+    response = await hub.nobody.get("/packages/acorn/versions", Accept="text/html")
 
-    assert answer.headers["Location"] == "/packages/acorn?show=versions"
+    assert response.headers["Location"] == "/packages/acorn?show=versions"
 
 
 async def short(who: Person, *diffs: str) -> str:
     """Where the link that `mix hex.outdated` prints leads."""
     url = "https://hex.pm/diffs?" + "&".join(f"diffs[]={each}" for each in diffs)
-    made = await who.post("/api/short_url", {"url": url})
-    assert made.status == 201
-    answer = await who.hub.nobody.get("/l/" + made.value["url"].rpartition("/")[2])
-    return str(answer.headers["Location"])
+    created = await who.post("/api/short_url", {"url": url})
+    assert created.status == 201
+    response = await who.hub.nobody.get("/l/" + created.value["url"].rpartition("/")[2])
+    return str(response.headers["Location"])
 
 
 async def test_diff_links_for_hosted_packages_stay_on_the_hub(hub: TestHub, acorn: Person) -> None:

@@ -43,21 +43,21 @@ async def test_a_release_is_retired_and_unretired(hub: TestHub, owner: Browser) 
 
 async def test_the_manage_page_shows_validation_errors(owner: Browser) -> None:
     form = {"version": "1.0.0", "reason": "none", "message": "x"}
-    answer = await owner.send(PAGE, f"{BASE}/retire", **form)
-    assert answer.status == 422
-    assert 'id="reason-wrong" role="alert"' in answer.text
-    assert f"{BASE}/disown" not in [form.action for form in answer.forms()]
-    last = await owner.post(f"{BASE}/disown", answer.form("/logout").fields | {"who": "mara"})
+    response = await owner.send(PAGE, f"{BASE}/retire", **form)
+    assert response.status == 422
+    assert 'id="reason-wrong" role="alert"' in response.text
+    assert f"{BASE}/disown" not in [form.action for form in response.forms()]
+    last = await owner.post(f"{BASE}/disown", response.form("/logout").fields | {"who": "mara"})
     assert last.status == 422
     assert "A package needs an owner." in last.text
 
 
 async def test_a_publisher_form_error_appears_at_its_field(owner: Browser) -> None:
     form = {"issuer": "github", "workflow": "x" * 2000, "sources": "mara/pine"}
-    answer = await owner.send(PAGE, f"{BASE}/publisher", **form)
-    assert answer.status == 422
-    assert 'id="workflow-wrong" role="alert"' in answer.text
-    assert 'value="mara/pine"' in answer.text
+    response = await owner.send(PAGE, f"{BASE}/publisher", **form)
+    assert response.status == 422
+    assert 'id="workflow-wrong" role="alert"' in response.text
+    assert 'value="mara/pine"' in response.text
     unknown = await owner.send(PAGE, f"{BASE}/publisher", **form | {"issuer": "nowhere"})
     assert unknown.status == 422
     assert 'id="issuer-wrong" role="alert"' in unknown.text
@@ -97,5 +97,5 @@ async def test_a_trusted_publisher_is_added_and_removed(hub: TestHub, owner: Bro
     warning = await owner.send(PAGE, f"{BASE}/unpublisher")
     assert (await owner.submit(warning, f"{BASE}/unpublisher")).status == 303
     assert "mara/pine" not in (await owner.get(PAGE)).text
-    answer = await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="")
-    assert answer.status == 422
+    response = await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="")
+    assert response.status == 422

@@ -48,8 +48,8 @@ async def acorn(hub: TestHub, mara: Person) -> TestHub:
     await hub.user("eve", password=PASSWORD)
     await hub.organization("acme", mara, tomas="read")
     for version in ("1.0.0", "1.2.0"):
-        made = tarball("acorn", version, files | {"CHANGELOG.md": CHANGELOG})
-        assert (await mara.publish(made)).status == 201
+        archive_bytes = tarball("acorn", version, files | {"CHANGELOG.md": CHANGELOG})
+        assert (await mara.publish(archive_bytes)).status == 201
     oak = tarball("oak", "1.0.0", {"a": b"a"}, requirements=NEEDS, description="A tree")
     assert (await mara.publish(oak)).status == 201
     vault = tarball("vault", "1.0.0", files | {"CHANGES": b"1.0.0\n\nsecret"}, requirements=NEEDS)

@@ -23,12 +23,12 @@ SVG = b'<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"/>'
 async def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[TestHub]:
     """A hub that gets to other hosts by a proxy, which answers for all of them."""
 
-    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
         if request.path == "/b.png":
             return web.Response(body=PNG, content_type="image/png")
         return web.Response(status=404)
 
-    runner = web.ServerRunner(web.Server(answer))
+    runner = web.ServerRunner(web.Server(handle))
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0)
     await site.start()
@@ -39,9 +39,9 @@ async def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
 
 
 async def page(person: Person, path: str) -> str:
-    answer = await person.get(path, Accept="text/html")
-    assert answer.status == 200, answer.body
-    return answer.body.decode()
+    response = await person.get(path, Accept="text/html")
+    assert response.status == 200, response.body
+    return response.body.decode()
 
 
 async def test_pictures_of_other_hosts_come_through_the_hub(hub: TestHub) -> None:
@@ -61,14 +61,14 @@ async def test_pictures_of_other_hosts_come_through_the_hub(hub: TestHub) -> Non
     assert again.status == 304
     gone = await hub.nobody.get("/packages/lamp/1.0.0/picture/1")
     assert (gone.status, gone.headers["Content-Type"]) == (404, "image/svg+xml")
-    for answer in (found, gone, await hub.nobody.get("/packages/lamp/1.0.0/raw/l.svg")):
-        assert "sandbox" in answer.headers["Content-Security-Policy"]
-        assert "script" not in answer.headers["Content-Security-Policy"]
-        assert answer.headers["X-Content-Type-Options"] == "nosniff"
+    for response in (found, gone, await hub.nobody.get("/packages/lamp/1.0.0/raw/l.svg")):
+        assert "sandbox" in response.headers["Content-Security-Policy"]
+        assert "script" not in response.headers["Content-Security-Policy"]
+        assert response.headers["X-Content-Type-Options"] == "nosniff"
     for number in ("2", "-1", "x", "0x0", "9999", "٣"):
-        answer = await hub.nobody.get(f"/packages/lamp/1.0.0/picture/{number}")
-        assert answer.status == 404
-        assert answer.headers["Content-Type"].startswith("text/html")
+        response = await hub.nobody.get(f"/packages/lamp/1.0.0/picture/{number}")
+        assert response.status == 404
+        assert response.headers["Content-Type"].startswith("text/html")
 
 
 async def test_pictures_of_a_private_readme_are_for_its_readers(hub: TestHub) -> None:

@@ -46,8 +46,8 @@ async def test_an_upstream_dependency_links_to_its_page_on_the_hub(
         await pair.publish("pine", "1.0.0")
         olaf = await pair.hub.user("olaf")
         needs = {"pine": Requirement("~> 1.0")}
-        made = await olaf.publish(tarball("cone", "1.0.0", {"a": b"a"}, requirements=needs))
-        assert made.status == 201, made.body
+        created = await olaf.publish(tarball("cone", "1.0.0", {"a": b"a"}, requirements=needs))
+        assert created.status == 201, created.body
         page = await Browser(pair.hub).get("/packages/cone?show=dependencies")
         assert 'href="/packages/pine"' in page.text
 

@@ -193,8 +193,8 @@ async def test_sign_in_returns_to_the_requested_page(browser: Browser, mara: Per
 async def test_a_form_without_a_valid_csrf_token_is_403(browser: Browser, mara: Person) -> None:
     page = await browser.open("/login")
     for proof in ({}, {"csrf": ""}, {"csrf": "0" * 64}, {"csrf": "é"}):
-        answer = await browser.post("/login", {"username": "mara", "password": PASSWORD} | proof)
-        assert answer.status == 403
+        response = await browser.post("/login", {"username": "mara", "password": PASSWORD} | proof)
+        assert response.status == 403
     assert page.form("/login").fields["csrf"]
 
 
@@ -204,15 +204,15 @@ async def test_the_csrf_token_of_another_browser_is_rejected(
     own = (await browser.open("/login")).form("/login").fields["csrf"]
     other = Browser(hub)
     await other.open("/login")
-    answer = await other.post("/login", {"csrf": own, "username": "mara", "password": PASSWORD})
-    assert answer.status == 403
+    response = await other.post("/login", {"csrf": own, "username": "mara", "password": PASSWORD})
+    assert response.status == 403
 
 
 async def test_a_form_without_a_cookie_is_403(hub: TestHub, mara: Person) -> None:
-    answer = await Browser(hub).post(
+    response = await Browser(hub).post(
         "/login", {"csrf": "", "username": "mara", "password": PASSWORD}
     )
-    assert answer.status == 403
+    assert response.status == 403
 
 
 async def test_signing_in_invalidates_the_anonymous_csrf_token(
@@ -230,11 +230,11 @@ async def test_signing_out_ends_the_session_on_the_server(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await browser.sign_in("mara", PASSWORD)
-    kept = dict(browser.cookies)
+    stored = dict(browser.cookies)
     page = await browser.send("/dashboard", "/logout")
     assert page.location == "/"
     assert "hexhub" not in browser.cookies
-    browser.cookies = kept
+    browser.cookies = stored
     assert (await browser.get("/dashboard")).status == 303
 
 
@@ -256,8 +256,8 @@ async def test_two_factor_sign_in_requires_a_code_after_the_password(
     half = await browser.sign_in("mara", PASSWORD)
     assert half.status == 200
     assert (await browser.get("/dashboard")).status == 303
-    wrong = await browser.submit(half, "/login/code", code="000000")
-    assert wrong.status == 401
+    rejected = await browser.submit(half, "/login/code", code="000000")
+    assert rejected.status == 401
     done = await browser.submit(half, "/login/code", code=code(hub, secret))
     assert (done.status, done.location) == (303, "/dashboard")
     again = await Browser(hub).post("/login/code", half.form("/login/code").fields)
@@ -315,9 +315,9 @@ async def test_sensitive_pages_require_reauthentication_after_an_hour(
     hub.clock.ahead = timedelta(hours=1, seconds=1)
     page = await browser.get("/oauth/device")
     assert page.location == "/login/confirm?return=/oauth/device"
-    asked = await browser.get(page.location)
-    assert (await browser.submit(asked, "/login/confirm", password="wrong")).status == 401
-    done = await browser.submit(asked, "/login/confirm", password=PASSWORD)
+    response = await browser.get(page.location)
+    assert (await browser.submit(response, "/login/confirm", password="wrong")).status == 401
+    done = await browser.submit(response, "/login/confirm", password=PASSWORD)
     assert done.location == "/oauth/device"
     assert (await browser.get("/oauth/device")).status == 200
 

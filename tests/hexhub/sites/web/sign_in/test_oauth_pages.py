@@ -39,9 +39,9 @@ async def browser(hub: TestHub, mara: Person) -> Browser:
     return browser
 
 
-async def _consent(browser: Browser, asked: dict[str, str]) -> Page:
+async def _consent(browser: Browser, requested: dict[str, str]) -> Page:
     """The page that asks, reached as `mix hex.user auth` opens it."""
-    address = urlsplit(asked["verification_uri_complete"])
+    address = urlsplit(requested["verification_uri_complete"])
     page = await browser.open(f"{address.path}?{address.query}")
     found = await browser.submit(page, "/oauth/device")
     assert found.status == 303, found.text
@@ -50,20 +50,20 @@ async def _consent(browser: Browser, asked: dict[str, str]) -> Page:
 
 async def test_approving_a_device_issues_its_tokens(hub: TestHub, browser: Browser) -> None:
     await second_factor(hub, "mara")
-    asked = await device(hub)
-    page = await _consent(browser, asked)
+    authorization = await device(hub)
+    page = await _consent(browser, authorization)
     assert "Hex CLI" in page.text
     assert "laptop" in page.text
     done = await browser.submit(page, "/oauth/device/authorize", decision="approve")
     assert "Device authorized" in done.text
-    tokens = (await poll(hub, asked["device_code"])).value
+    tokens = (await poll(hub, authorization["device_code"])).value
     assert tokens["scope"] == "api:read api:write repository:hexpm"
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 200
 
 
 async def test_a_user_code_accepts_lowercase_and_a_dash(hub: TestHub, browser: Browser) -> None:
-    asked = await device(hub)
-    code = asked["user_code"].lower()
+    authorization = await device(hub)
+    code = authorization["user_code"].lower()
     page = await browser.send(
         "/oauth/device", "/oauth/device", user_code=f" {code[:4]}-{code[4:]} "
     )
@@ -71,34 +71,34 @@ async def test_a_user_code_accepts_lowercase_and_a_dash(hub: TestHub, browser: B
 
 
 async def test_writing_needs_a_second_factor_on_the_account(hub: TestHub, browser: Browser) -> None:
-    asked = await device(hub)
-    page = await _consent(browser, asked)
+    authorization = await device(hub)
+    page = await _consent(browser, authorization)
     form = page.form("/oauth/device/authorize")
     assert form.disabled == {"scope:api:write"}
     forced = await browser.submit(
         page, "/oauth/device/authorize", decision="approve", scope__api__write="on"
     )
     assert forced.status == 422
-    assert (await poll(hub, asked["device_code"])).value["error"] == "authorization_pending"
+    assert (await poll(hub, authorization["device_code"])).value["error"] == "authorization_pending"
     await browser.submit(page, "/oauth/device/authorize", decision="approve")
-    tokens = (await poll(hub, asked["device_code"])).value
+    tokens = (await poll(hub, authorization["device_code"])).value
     assert tokens["scope"] == "api:read repository:hexpm"
 
 
 async def test_at_least_one_scope_must_be_chosen(hub: TestHub, browser: Browser) -> None:
-    asked = await device(hub, "api:read")
-    page = await _consent(browser, asked)
+    authorization = await device(hub, "api:read")
+    page = await _consent(browser, authorization)
     none = await browser.submit(
         page, "/oauth/device/authorize", "scope:api:read", decision="approve"
     )
     assert none.status == 422
-    assert (await poll(hub, asked["device_code"])).value["error"] == "authorization_pending"
+    assert (await poll(hub, authorization["device_code"])).value["error"] == "authorization_pending"
 
 
 async def test_unrequested_scopes_are_not_granted(hub: TestHub, browser: Browser) -> None:
     await second_factor(hub, "mara")
-    asked = await device(hub, "api:read")
-    page = await _consent(browser, asked)
+    authorization = await device(hub, "api:read")
+    page = await _consent(browser, authorization)
     await browser.submit(
         page,
         "/oauth/device/authorize",
@@ -106,62 +106,62 @@ async def test_unrequested_scopes_are_not_granted(hub: TestHub, browser: Browser
         scope__api__write="on",
         scope__repositories="on",
     )
-    assert (await poll(hub, asked["device_code"])).value["scope"] == "api:read"
+    assert (await poll(hub, authorization["device_code"])).value["scope"] == "api:read"
 
 
 @pytest.mark.parametrize("decision", ["deny", "", "APPROVE"])
 async def test_any_decision_but_approve_denies_the_device(
     hub: TestHub, browser: Browser, decision: str
 ) -> None:
-    asked = await device(hub)
-    page = await _consent(browser, asked)
+    authorization = await device(hub)
+    page = await _consent(browser, authorization)
     done = await browser.submit(page, "/oauth/device/authorize", decision=decision)
     assert "Device denied" in done.text
-    assert (await poll(hub, asked["device_code"])).status == 403
+    assert (await poll(hub, authorization["device_code"])).status == 403
 
 
 async def test_viewing_the_consent_page_does_not_authorize_a_device(
     hub: TestHub, browser: Browser
 ) -> None:
-    asked = await device(hub)
-    await browser.get(f"/oauth/device/authorize?user_code={asked['user_code']}")
-    assert (await poll(hub, asked["device_code"])).value["error"] == "authorization_pending"
-    answer = await browser.post(
-        "/oauth/device/authorize", {"user_code": asked["user_code"], "decision": "approve"}
+    authorization = await device(hub)
+    await browser.get(f"/oauth/device/authorize?user_code={authorization['user_code']}")
+    assert (await poll(hub, authorization["device_code"])).value["error"] == "authorization_pending"
+    response = await browser.post(
+        "/oauth/device/authorize", {"user_code": authorization["user_code"], "decision": "approve"}
     )
-    assert answer.status == 403
+    assert response.status == 403
 
 
 async def test_ten_wrong_user_codes_cause_a_15_minute_lockout(
     hub: TestHub, browser: Browser
 ) -> None:
-    asked = await device(hub)
+    authorization = await device(hub)
     page = await browser.get("/oauth/device")
     for _ in range(10):
-        answer = await browser.submit(page, "/oauth/device", user_code="BCDF2345")
-        assert answer.status == 422
-    answer = await browser.submit(page, "/oauth/device", user_code=asked["user_code"])
-    assert answer.status == 429
-    direct = await browser.get(f"/oauth/device/authorize?user_code={asked['user_code']}")
+        response = await browser.submit(page, "/oauth/device", user_code="BCDF2345")
+        assert response.status == 422
+    response = await browser.submit(page, "/oauth/device", user_code=authorization["user_code"])
+    assert response.status == 429
+    direct = await browser.get(f"/oauth/device/authorize?user_code={authorization['user_code']}")
     assert direct.status == 429
     hub.clock.ahead = timedelta(minutes=15, seconds=1)
-    answer = await browser.submit(page, "/oauth/device", user_code="BCDF2345")
-    assert answer.status == 422
+    response = await browser.submit(page, "/oauth/device", user_code="BCDF2345")
+    assert response.status == 422
 
 
 async def test_a_used_or_expired_user_code_is_rejected(hub: TestHub, browser: Browser) -> None:
-    asked, late = await device(hub), await device(hub)
-    page = await _consent(browser, asked)
+    authorization, late = await device(hub), await device(hub)
+    page = await _consent(browser, authorization)
     await browser.submit(page, "/oauth/device/authorize", decision="approve")
     again = await browser.submit(page, "/oauth/device/authorize", decision="approve")
     assert again.status == 404
     hub.clock.ahead = timedelta(seconds=601)
-    answer = await browser.send("/oauth/device", "/oauth/device", user_code=late["user_code"])
-    assert answer.status == 422
+    response = await browser.send("/oauth/device", "/oauth/device", user_code=late["user_code"])
+    assert response.status == 422
 
 
 async def test_the_device_name_is_escaped(hub: TestHub, browser: Browser) -> None:
-    answer = await hub.nobody.post(
+    response = await hub.nobody.post(
         "/api/oauth/device_authorization",
         {
             "client_id": next(iter(oauth_clients.SEEDED)),
@@ -169,7 +169,7 @@ async def test_the_device_name_is_escaped(hub: TestHub, browser: Browser) -> Non
             "name": "<script>x</script>",
         },
     )
-    page = await _consent(browser, answer.value)
+    page = await _consent(browser, response.value)
     assert "<script>x" not in page.text
     assert "&lt;script&gt;x" in page.text
 
@@ -219,7 +219,7 @@ async def test_an_authorization_code_is_exchanged_for_tokens(
     assert done.location.startswith(f"{BACK}?")
     query = parse_qs(urlsplit(done.location).query)
     assert query["state"] == ["a state"]
-    answer = await hub.nobody.post(
+    response = await hub.nobody.post(
         "/api/oauth/token",
         {
             "grant_type": "authorization_code",
@@ -229,8 +229,8 @@ async def test_an_authorization_code_is_exchanged_for_tokens(
             "code_verifier": VERIFIER,
         },
     )
-    assert answer.status == 200
-    assert (await bearer(hub, "mara", answer.value).get("/api/users/me")).status == 200
+    assert response.status == 200
+    assert (await bearer(hub, "mara", response.value).get("/api/users/me")).status == 200
     with hub.hub.store.view() as view:
         assert {row.kind for row in view.scan(Session)} == {"browser", "oauth"}
 

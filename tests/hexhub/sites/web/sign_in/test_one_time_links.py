@@ -10,25 +10,25 @@ import pytest
 
 from hexhub.domain.accounts import users
 from hexhub.domain.core.audit import OPERATOR
-from tests.hexhub.hubs import Answer, TestHub
+from tests.hexhub.hubs import Response, TestHub
 
 FORM = "application/x-www-form-urlencoded"
 
 
-async def _send(hub: TestHub, path: str, **fields: str) -> Answer:
+async def _send(hub: TestHub, path: str, **fields: str) -> Response:
     return await hub.nobody.post(
         path, data=urlencode(fields).encode(), headers={"Content-Type": FORM}
     )
 
 
 def _first_run(hub: TestHub, **changed: str) -> dict[str, str]:
-    said = {
+    fields = {
         "token": hub.hub.first_run_token or "",
         "username": "mara",
         "email": "mara@example.org",
         "password": "a good password",
     }
-    return said | changed
+    return fields | changed
 
 
 async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
@@ -51,7 +51,7 @@ async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
 
 
 @pytest.mark.parametrize(
-    ("changed", "said"),
+    ("changed", "message"),
     [
         ({"username": "ab"}, "Use at least 3 characters."),
         ({"username": "hexpm"}, "This name is reserved."),
@@ -61,12 +61,12 @@ async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
     ],
 )
 async def test_the_first_run_form_shows_validation_errors(
-    hub: TestHub, changed: dict[str, str], said: str
+    hub: TestHub, changed: dict[str, str], message: str
 ) -> None:
-    answer = await _send(hub, "/first-run", **_first_run(hub, **changed))
-    text = answer.body.decode()
-    assert answer.status == 422
-    assert said in text
+    response = await _send(hub, "/first-run", **_first_run(hub, **changed))
+    text = response.body.decode()
+    assert response.status == 422
+    assert message in text
     assert "<script>alert" not in text
     assert "a good password" not in text
     assert (await _send(hub, "/first-run", **_first_run(hub))).status == 303
@@ -157,20 +157,20 @@ async def test_link_secrets_are_not_stored_in_the_tables(hub: TestHub) -> None:
 async def test_link_pages_have_strict_content_and_referrer_policies(hub: TestHub) -> None:
     link = f"/first-run?token={hub.hub.first_run_token}"
     for path in ("/", link, "/first-run?token=wrong"):
-        answer = await hub.nobody.get(path)
-        policy = answer.headers["Content-Security-Policy"]
+        response = await hub.nobody.get(path)
+        policy = response.headers["Content-Security-Policy"]
         assert "default-src 'none'" in policy
         assert "frame-ancestors 'none'" in policy
         assert "base-uri 'none'" in policy
         assert "unsafe" not in policy
         assert "*" not in policy
-        assert answer.headers["X-Content-Type-Options"] == "nosniff"
+        assert response.headers["X-Content-Type-Options"] == "nosniff"
         assert (
-            answer.headers["Cache-Control"] == "no-store"
-            or "private" in (answer.headers["Cache-Control"])
+            response.headers["Cache-Control"] == "no-store"
+            or "private" in (response.headers["Cache-Control"])
         )
-        text = answer.body.decode()
-        assert answer.headers["Content-Type"].startswith("text/html")
+        text = response.body.decode()
+        assert response.headers["Content-Type"].startswith("text/html")
         assert re.search(r"<html[^>]* lang=", text)
         assert not re.search(r"\son\w+=", text), "no script in attributes"
         for script in re.findall(r"<script[^>]*>", text):

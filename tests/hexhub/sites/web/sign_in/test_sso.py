@@ -49,10 +49,10 @@ async def visit(browser, acme, address="/login/sso"):
     page = await browser.get(address)
     assert page.status == 303, page.text
     assert page.location.startswith(f"{acme.url}/authorize?tenant=acme&")
-    return await browser.get(back(browser.hub, acme, page))
+    return await browser.get(callback_path(browser.hub, acme, page))
 
 
-def back(hub, acme, page):
+def callback_path(hub, acme, page):
     """Where the provider sends a browser that was sent there. The hub calls itself by its setting."""
     return acme.visit(page.location).removeprefix(hub.hub.url)
 
@@ -175,8 +175,8 @@ async def test_a_second_factor_reauthenticates_when_auth_time_is_missing(hub, ac
     assert (await browser.get("/dashboard")).status == 200
     secret = await second_factor(hub, "mara")
     page = await browser.open("/dashboard/delete")
-    wrong = await browser.submit(page, "/login/confirm/code", code="000000")
-    assert wrong.status == 401
+    rejected = await browser.submit(page, "/login/confirm/code", code="000000")
+    assert rejected.status == 401
     page = await browser.submit(page, "/login/confirm/code", code=code(hub, secret))
     assert page.status == 303
     assert (await browser.get("/dashboard/delete")).status == 200
@@ -223,7 +223,7 @@ async def test_a_disabled_account_cannot_sign_in_through_sso(hub, acme, browser)
 
 async def test_a_callback_with_another_browsers_state_is_rejected(hub, acme, browser):
     page = await browser.get("/login/sso")
-    address = back(hub, acme, page)
+    address = callback_path(hub, acme, page)
     page = await Browser(hub).get(address)
     assert page.status == 400
     assert "started in another browser" in page.text
@@ -234,10 +234,10 @@ async def test_a_callback_with_another_browsers_state_is_rejected(hub, acme, bro
 
 async def test_an_authorization_code_cannot_be_replayed(hub, acme, browser):
     page = await browser.get("/login/sso")
-    address, kept = back(hub, acme, page), dict(browser.cookies)
+    address, stored = callback_path(hub, acme, page), dict(browser.cookies)
     assert (await browser.get(address)).status == 303
     thief = Browser(hub)
-    thief.cookies = kept
+    thief.cookies = stored
     page = await thief.get(address)
     assert page.status == 401
     assert "already used" in page.text
@@ -264,14 +264,14 @@ OTHER = RSAKey.generate_key(2048, {"kid": "first"})
 
 def forged(alg):
     def make(acme):
-        said = {"iss": acme.url, "aud": "hub", "sub": "1", "exp": 9999999999, "nonce": "x"}
-        return jwt.encode({"alg": alg, "kid": "first"}, said, OTHER, algorithms=[alg])
+        token_claims = {"iss": acme.url, "aud": "hub", "sub": "1", "exp": 9999999999, "nonce": "x"}
+        return jwt.encode({"alg": alg, "kid": "first"}, token_claims, OTHER, algorithms=[alg])
 
     return make
 
 
 @pytest.mark.parametrize(
-    ("override", "said"),
+    ("override", "message"),
     [
         ({"nonce": "another"}, "belongs to another sign-in"),
         ({"aud": "another"}, "is not for hub"),
@@ -283,11 +283,11 @@ def forged(alg):
         ({"sub": ["1"]}, "no valid subject"),
     ],
 )
-async def test_an_id_token_with_invalid_claims_is_rejected(hub, acme, browser, override, said):
+async def test_an_id_token_with_invalid_claims_is_rejected(hub, acme, browser, override, message):
     acme.override = override
     page = await visit(browser, acme)
     assert page.status == 401
-    assert said in page.text
+    assert message in page.text
     assert (await browser.get("/dashboard")).status == 303
     assert not rows(hub, User)
 

@@ -82,7 +82,7 @@ async def linked_elsewhere(hub, acme):
 
 
 @pytest.mark.parametrize(
-    ("meet", "status", "said", "cause"),
+    ("meet", "status", "message", "cause"),
     [
         (away, 503, "Acme is unavailable", "returned 503"),
         (wrong_state, 400, "started in another browser", "state does not match"),
@@ -95,11 +95,11 @@ async def linked_elsewhere(hub, acme):
     ],
 )
 async def test_each_sso_failure_is_explained_to_the_user_and_the_administrator(
-    hub, acme, meet, status, said, cause
+    hub, acme, meet, status, message, cause
 ):
     page = await meet(hub, acme)
     assert page.status == status
-    assert said in page.text
+    assert message in page.text
     acme.away = False
     await hub.user("root", password=PASSWORD, admin=True)
     root = Browser(hub)

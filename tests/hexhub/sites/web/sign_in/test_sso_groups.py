@@ -37,12 +37,12 @@ async def hub(tmp_path, acme, request):
         acme.now = running.clock.now
         await running.user("root", password=PASSWORD, admin=True)
         await running.organization("acme", await running.user("boss"))
-        await given(running, "developers", "acme", "write")
+        await map_group(running, "developers", "acme", "write")
         yield running
         assert not running.faults, running.faults[0]
 
 
-async def given(hub, group, organization, role):
+async def map_group(hub, group, organization, role):
     now = hub.hub.now()
     await hub.hub.store.transact(group_roles.put, OPERATOR, group, organization, role, now)
 
@@ -53,7 +53,7 @@ async def sign_in(hub, acme, browser=None):
     return await browser.get(acme.visit(page.location).removeprefix(hub.hub.url))
 
 
-async def ask_again(hub):
+async def recheck(hub):
     """What the leader does every hour."""
     hub.clock.ahead += HOUR
     await sso_rechecks.check_due_users(
@@ -88,11 +88,11 @@ async def test_each_recheck_synchronizes_group_roles(hub, acme, elsewhere):
     assert (await key.get("/repos/acme/names")).status == 200
     acme.renews_id_token = not elsewhere
     acme.person["groups"] = []
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) is None
     assert (await key.get("/repos/acme/names")).status == 404
     acme.person["groups"] = ["developers"]
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) == "write"
     assert (await key.get("/repos/acme/names")).status == 200
 
@@ -107,7 +107,7 @@ async def test_a_missing_groups_claim_is_reported_and_changes_no_role(hub, acme)
     await sign_in(hub, acme)
     del acme.person["groups"]
     await sign_in(hub, acme)
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) == "write"
     (failure,) = failures(hub)
     assert "sends no claim groups" in failure.cause
@@ -136,7 +136,7 @@ async def test_a_missing_claim_can_be_configured_to_mean_no_groups(hub, acme):
     await sign_in(hub, acme)
     assert role(hub) == "write"
     del acme.person["_claim_names"]
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) is None
 
 
@@ -145,7 +145,7 @@ async def test_a_recheck_without_claims_retains_group_roles(hub, acme):
     acme.has_userinfo = acme.renews_id_token = False
     await sign_in(hub, acme)
     acme.person["groups"] = []
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) == "write"
     assert "has no claim groups" in failures(hub)[0].cause
 
@@ -180,7 +180,7 @@ async def test_a_group_role_without_a_free_seat_is_reported(hub, acme):
 
 
 async def test_a_mapped_group_grants_the_hub_administrator_role(hub, acme):
-    await given(hub, "everybody", HUB, "admin")
+    await map_group(hub, "everybody", HUB, "admin")
     await sign_in(hub, acme)
     with hub.hub.store.view() as view:
         assert users.find(view, "mara").admin
@@ -209,17 +209,17 @@ async def test_a_recheck_revokes_access_after_the_required_group_is_lost(hub, ac
     browser = Browser(hub)
     await sign_in(hub, acme, browser)
     key = await hub.key("mara", "api")
-    await ask_again(hub)
+    await recheck(hub)
     assert (await browser.get("/dashboard")).status == 200
     acme.person["groups"] = []
-    await ask_again(hub)
+    await recheck(hub)
     assert (await browser.get("/dashboard")).status == 303
     assert (await key.get("/api/users/me")).status == 401
     # A claim that is missing proves nothing: it lets nobody in, and ends nothing.
     acme.person["groups"] = ["everybody"]
     await sign_in(hub, acme, browser)
     del acme.person["groups"]
-    await ask_again(hub)
+    await recheck(hub)
     assert (await browser.get("/dashboard")).status == 200
     page = await sign_in(hub, acme)
     assert page.status == 403
@@ -233,7 +233,7 @@ async def test_a_new_required_group_has_a_grace_period(hub, acme):
     key = await hub.key("mara", "api")
     provider = hub.hub.auth.sso
     provider.settings = replace(provider.settings, required_group="evrybody")
-    await ask_again(hub)
+    await recheck(hub)
     assert (await key.get("/api/users/me")).status == 200
     hub.clock.ahead += 3 * DAY
     await sso_rechecks.suspend_overdue(hub.hub.store, provider, hub.hub.now())
@@ -253,7 +253,7 @@ async def test_scim_can_supply_the_required_group(hub, acme):
     await sso_group_roles.apply(hub.hub.store, "lena", ["staff"], SCIM, now)
     assert (await sign_in(hub, acme)).status == 303
     acme.person["groups"] = []
-    await ask_again(hub)
+    await recheck(hub)
     with hub.hub.store.view() as view:
         assert [row.lapsed_at for row in view.scan(Identity)] == [None]
 
@@ -284,7 +284,7 @@ async def test_a_refreshed_token_for_another_subject_is_ignored(hub, acme):
     await sign_in(hub, acme)
     acme.person = acme.person | {"sub": "2", "groups": []}
     acme.owners.clear()
-    await ask_again(hub)
+    await recheck(hub)
     assert role(hub) == "write"
     assert "a different user" in failures(hub)[0].cause
     with hub.hub.store.view() as view:

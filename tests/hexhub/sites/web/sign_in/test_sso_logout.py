@@ -39,14 +39,14 @@ async def sign_in(hub, acme, session=None):
     return browser
 
 
-async def is_in(browser):
+async def is_signed_in(browser):
     return (await browser.get("/dashboard")).status == 200
 
 
 def token(acme, **claims):
     """A logout token, right unless `claims` say otherwise."""
-    said = {"sub": "1", "jti": "1", "events": {LOGOUT: {}}} | claims
-    return acme.sign(CLIENT, now=acme.now().timestamp(), **said)
+    token_claims = {"sub": "1", "jti": "1", "events": {LOGOUT: {}}} | claims
+    return acme.sign(CLIENT, now=acme.now().timestamp(), **token_claims)
 
 
 async def log_out(hub, text):
@@ -60,12 +60,12 @@ async def test_a_logout_revokes_one_or_all_sessions_but_no_keys(hub, acme):
     mara = await hub.key("mara", "api")
     done = await log_out(hub, token(acme, sid="A"))
     assert (done.status, done.headers["Cache-Control"]) == (200, "no-store")
-    assert [await is_in(each) for each in (one, two, nameless)] == [False, True, False]
+    assert [await is_signed_in(each) for each in (one, two, nameless)] == [False, True, False]
     assert (await log_out(hub, token(acme, sub=None, sid="B", jti="2"))).status == 200
-    assert not await is_in(two)
+    assert not await is_signed_in(two)
     both = [await sign_in(hub, acme, "C"), await sign_in(hub, acme, "D")]
     assert (await log_out(hub, token(acme, jti="3"))).status == 200
-    assert [await is_in(each) for each in both] == [False, False]
+    assert [await is_signed_in(each) for each in both] == [False, False]
     assert (await mara.get("/api/users/me")).status == 200
 
 
@@ -73,11 +73,11 @@ async def test_a_logout_for_another_user_or_session_has_no_effect(hub, acme):
     browser = await sign_in(hub, acme, "A")
     assert (await log_out(hub, token(acme, sub="2"))).status == 200
     assert (await log_out(hub, token(acme, sid="B", jti="2"))).status == 200
-    assert await is_in(browser)
+    assert await is_signed_in(browser)
 
 
 @pytest.mark.parametrize(
-    ("claims", "said"),
+    ("claims", "message"),
     [
         ({"events": None}, "not a logout token"),
         ({"events": {"http://schemas.example/other": {}}}, "not a logout token"),
@@ -93,13 +93,13 @@ async def test_a_logout_for_another_user_or_session_has_no_effect(hub, acme):
         ({"iss": "https://other.example"}, "from another issuer"),
     ],
 )
-async def test_an_invalid_logout_token_is_rejected(hub, acme, claims, said):
+async def test_an_invalid_logout_token_is_rejected(hub, acme, claims, message):
     browser = await sign_in(hub, acme)
     refused = await log_out(hub, token(acme, **claims))
     assert refused.status == 400
     assert refused.value["error"] == "invalid_request"
-    assert said in refused.value["error_description"]
-    assert await is_in(browser)
+    assert message in refused.value["error_description"]
+    assert await is_signed_in(browser)
 
 
 async def test_forged_and_replayed_logout_tokens_are_rejected(hub, acme):
@@ -114,12 +114,12 @@ async def test_forged_and_replayed_logout_tokens_are_rejected(hub, acme):
     )
     for text in (forged, "eyJhbGciOiJub25lIn0.eyJzdWIiOiIxIn0.", "", "%00"):
         assert (await log_out(hub, text)).status == 400
-    assert await is_in(browser)
+    assert await is_signed_in(browser)
     good = token(acme)
     assert (await log_out(hub, good)).status == 200
     browser = await sign_in(hub, acme)
     assert (await log_out(hub, good)).status == 400
-    assert await is_in(browser)
+    assert await is_signed_in(browser)
 
 
 async def test_a_logout_revokes_a_two_factor_session(hub, acme):
@@ -130,9 +130,9 @@ async def test_a_logout_revokes_a_two_factor_session(hub, acme):
     page = await browser.get("/login/sso")
     page = await browser.get(acme.visit(page.location).removeprefix(hub.hub.url))
     await browser.submit(page, "/login/code", code=code(hub, secret))
-    assert await is_in(browser)
+    assert await is_signed_in(browser)
     assert (await log_out(hub, token(acme, sid="A"))).status == 200
-    assert not await is_in(browser)
+    assert not await is_signed_in(browser)
 
 
 async def test_back_channel_logout_is_404_without_a_provider(tmp_path):

@@ -16,7 +16,7 @@ from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import FORM, Browser, Page
-from tests.hexhub.hubs import Answer
+from tests.hexhub.hubs import Response
 from tests.support.real_provider import RealProvider, installed, sign_in_there
 
 pytestmark = pytest.mark.release
@@ -55,7 +55,7 @@ async def visit(hub):
         yield visit
 
 
-async def ask_again(hub):
+async def recheck(hub):
     """What the leader does from time to time. The provider's own clock stays where it is."""
     hub.clock.ahead += timedelta(minutes=10)
     ask = partial(sso_rechecks.check_due_users, hub.hub.store, hub.hub.auth.sso, hub.hub.keys.root)
@@ -78,10 +78,10 @@ async def test_a_user_signs_in_reauthenticates_and_is_deprovisioned(hub, acme, v
     assert (again.status, again.location) == (303, "/dashboard/delete")
     assert (await browser.get("/dashboard/delete")).status == 200
     key = await hub.key("mara", "api")
-    await ask_again(hub)
+    await recheck(hub)
     assert (await browser.get("/dashboard")).status == 200
     acme.leaves("mara")
-    await ask_again(hub)
+    await recheck(hub)
     assert (await browser.get("/dashboard")).status == 303
     assert (await key.get("/api/users/me")).status == 200
     hub.clock.ahead += timedelta(days=3)
@@ -102,10 +102,10 @@ async def test_groups_follow_the_provider(hub, acme, visit):
     await visit("/login/sso")
     assert role() == "write"
     acme.put_into("mara", "everybody")
-    await ask_again(hub)
+    await recheck(hub)
     assert role() is None
     acme.put_into("mara", "developers")
-    await ask_again(hub)
+    await recheck(hub)
     assert role() == "write"
 
 
@@ -113,7 +113,7 @@ async def test_a_provider_logout_revokes_the_hub_session(hub, acme, visit, tmp_p
     await visit("/login/sso")
     assert (await visit.browser.get("/dashboard")).status == 200
     async with visit.session.get(f"{acme.url}/session/end") as found:
-        page = Page(acme.url, Answer(200, {}, (await found.text()).encode()))
+        page = Page(acme.url, Response(200, {}, (await found.text()).encode()))
     (form,) = [form for form in page.forms() if form.method == "post"]
     async with visit.session.post(form.action, data=form.fields | {"logout": "yes"}) as done:
         assert done.status == 200

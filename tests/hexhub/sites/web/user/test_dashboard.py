@@ -17,7 +17,7 @@ from hexhub.schema import FormerUser, Key, Link, Mail, Membership, Owner, Sessio
 from hexhub.sites import web
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.grants import bearer, exchange, let_in
+from tests.hexhub.grants import authorize_device, bearer, exchange
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 
@@ -38,7 +38,7 @@ async def browser(hub: TestHub, mara: Person) -> Browser:
     return browser
 
 
-def mails(hub: TestHub, template: str) -> list[Mail]:
+def queued_emails(hub: TestHub, template: str) -> list[Mail]:
     with hub.hub.store.view() as view:
         return [mail for mail in view.scan(Mail) if mail.template == template]
 
@@ -60,15 +60,15 @@ PAGES = [
 
 @pytest.mark.parametrize("page", PAGES)
 async def test_dashboard_pages_redirect_anonymous_users_to_sign_in(hub: TestHub, page: str) -> None:
-    answer = await Browser(hub).get(page)
-    assert (answer.status, answer.location) == (303, f"/login?return={page}")
+    response = await Browser(hub).get(page)
+    assert (response.status, response.location) == (303, f"/login?return={page}")
 
 
 @pytest.mark.parametrize("page", PAGES)
 async def test_every_dashboard_form_has_a_csrf_token(browser: Browser, page: str) -> None:
-    answer = await browser.get(page)
-    assert answer.status == 200
-    forms = [form for form in answer.forms() if form.method == "post" and form.action != "/theme"]
+    response = await browser.get(page)
+    assert response.status == 200
+    forms = [form for form in response.forms() if form.method == "post" and form.action != "/theme"]
     assert forms
     for form in forms:
         assert len(form.fields["csrf"]) == 64
@@ -144,7 +144,7 @@ async def test_a_name_is_text_and_never_markup(browser: Browser, mara: Person) -
 async def test_a_new_password_ends_every_other_session(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
-    other, tokens = Browser(hub), await let_in(hub, "mara")
+    other, tokens = Browser(hub), await authorize_device(hub, "mara")
     await other.sign_in("mara", PASSWORD)
     page = await browser.send(
         "/dashboard/password",
@@ -159,7 +159,7 @@ async def test_a_new_password_ends_every_other_session(
     assert (await mara.get("/api/users/me")).status == 200
     assert (await Browser(hub).sign_in("mara", PASSWORD)).status == 401
     assert (await Browser(hub).sign_in("mara", "another password")).status == 303
-    assert len(mails(hub, "password_changed")) == 1
+    assert len(queued_emails(hub, "password_changed")) == 1
 
 
 @pytest.mark.parametrize(
@@ -233,7 +233,7 @@ async def mailing(tmp_path: Path) -> AsyncIterator[TestHub]:
 
 
 def _link(hub: TestHub, template: str) -> str:
-    mail = mails(hub, template)[-1]
+    mail = queued_emails(hub, template)[-1]
     return mail.values["link"].removeprefix(hub.hub.url)
 
 
@@ -244,7 +244,7 @@ async def test_with_smtp_a_new_email_address_requires_verification(mailing: Test
     token = (await browser.get("/dashboard/emails")).form("/dashboard/emails").fields["csrf"]
     fields = {"csrf": token, "email": "mara@work.example"}
     assert (await browser.post("/dashboard/emails/primary", fields)).status == 422
-    assert mails(mailing, "email_verification")[-1].to == "mara@work.example"
+    assert queued_emails(mailing, "email_verification")[-1].to == "mara@work.example"
     link = _link(mailing, "email_verification")
     stranger = Browser(mailing)
     opened = await stranger.get(link)  # which a mail scanner does too
@@ -294,7 +294,7 @@ async def test_verification_emails_are_rate_limited(mailing: TestHub) -> None:
     fields = {"csrf": token, "email": "mara@work.example"}
     statuses = [(await browser.post("/dashboard/emails/resend", fields)).status for _ in range(12)]
     assert statuses[-1] == 429
-    assert len(mails(mailing, "email_verification")) == 10
+    assert len(queued_emails(mailing, "email_verification")) == 10
 
 
 # A forgotten password
@@ -325,14 +325,14 @@ async def test_password_reset_does_not_reveal_whether_an_account_exists(
         page = await Browser(hub).send("/password/reset", "/password/reset", username=name)
         answers.append((page.status, re.sub(r"[\w-]{20,}", "", page.text)))
     assert set(answers) == {answers[0]}
-    assert len(mails(hub, "password_reset")) == 1
+    assert len(queued_emails(hub, "password_reset")) == 1
 
 
 async def test_the_reset_api_returns_204_for_any_username(hub: TestHub, mara: Person) -> None:
     for name in ("mara", "nobody", "mara%40example.org"):
-        answer = await hub.nobody.post(f"/api/users/{name}/reset")
-        assert (answer.status, answer.body) == (204, b"")
-    assert len(mails(hub, "password_reset")) == 2
+        response = await hub.nobody.post(f"/api/users/{name}/reset")
+        assert (response.status, response.body) == (204, b"")
+    assert len(queued_emails(hub, "password_reset")) == 2
 
 
 async def test_resets_of_one_address_are_limited(hub: TestHub, mara: Person) -> None:
@@ -346,7 +346,7 @@ async def test_resets_of_one_address_are_limited(hub: TestHub, mara: Person) -> 
 async def test_sessions_are_listed_and_ended_one_by_one(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
-    other, tokens = Browser(hub), await let_in(hub, "mara")
+    other, tokens = Browser(hub), await authorize_device(hub, "mara")
     await other.sign_in("mara", PASSWORD)
     page = await browser.get("/dashboard/sessions")
     assert "Hex CLI on laptop" in page.text
@@ -369,8 +369,8 @@ async def test_a_user_cannot_revoke_another_users_session(hub: TestHub, browser:
     with hub.hub.store.view() as view:
         (theirs,) = [row for row in view.scan(Session) if row.owner == "user:nils"]
     token = (await browser.get("/dashboard")).form("/logout").fields["csrf"]
-    answer = await browser.post(f"/dashboard/sessions/{theirs.id}/revoke", {"csrf": token})
-    assert answer.status == 404
+    response = await browser.post(f"/dashboard/sessions/{theirs.id}/revoke", {"csrf": token})
+    assert response.status == 404
     assert (await other.get("/dashboard")).status == 200
 
 
@@ -379,7 +379,7 @@ async def test_browsers_and_clients_share_five_sessions(
 ) -> None:
     for _ in range(5):
         hub.clock.ahead += timedelta(seconds=1)
-        await let_in(hub, "mara")
+        await authorize_device(hub, "mara")
     assert (await browser.get("/dashboard")).status == 303
 
 
@@ -442,10 +442,10 @@ async def test_only_administrators_can_create_hub_configuration_keys(
     page = await browser.get("/dashboard/keys")
     assert ("hub configuration" in page.text) == admin
     sent = {"csrf": page.form("/dashboard/keys").fields["csrf"], "name": "ci", "hub": "on"}
-    made = await browser.post("/dashboard/keys", sent)
-    assert made.status == (200 if admin else 422)
+    created = await browser.post("/dashboard/keys", sent)
+    assert created.status == (200 if admin else 422)
     if admin:
-        (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", made.text))
+        (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", created.text))
         configured = await Person(hub, "mara", secret).get("/api/admin/configuration")
         assert configured.status == 200
 
@@ -460,9 +460,9 @@ async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     page = await browser.get("/dashboard/keys")
     actions = [form.action for form in page.forms() if "/tokens/" in form.action]
     with hub.hub.store.view() as view:
-        made = sorted(view.find(Token, "owner", "user:mara"), key=lambda row: row.created_at)
-    assert actions == [f"/dashboard/keys/tokens/{row.jti}/revoke" for row in reversed(made)]
-    assert page.text.count(f"{made[0].expires_at:%H:%M} UTC") >= 1
+        created = sorted(view.find(Token, "owner", "user:mara"), key=lambda row: row.created_at)
+    assert actions == [f"/dashboard/keys/tokens/{row.jti}/revoke" for row in reversed(created)]
+    assert page.text.count(f"{created[0].expires_at:%H:%M} UTC") >= 1
     await browser.submit(page, actions[1])
 
     assert (await first.get("/api/users/me")).status == 401
@@ -482,7 +482,7 @@ async def test_a_user_cannot_revoke_foreign_or_session_tokens_on_the_keys_page(
 ) -> None:
     nils = await hub.user("nils")
     theirs = bearer(hub, "nils", await exchange(hub, nils))
-    mine = bearer(hub, "mara", await let_in(hub, "mara"))
+    mine = bearer(hub, "mara", await authorize_device(hub, "mara"))
     page = await browser.get("/dashboard/keys")
     proof = page.form("/logout").fields["csrf"]
     assert "Access tokens" not in page.text
@@ -491,8 +491,8 @@ async def test_a_user_cannot_revoke_foreign_or_session_tokens_on_the_keys_page(
 
     assert len(tokens) == 2
     for token in (*tokens, "nothing"):
-        answer = await browser.post(f"/dashboard/keys/tokens/{token}/revoke", {"csrf": proof})
-        assert answer.status == 404
+        response = await browser.post(f"/dashboard/keys/tokens/{token}/revoke", {"csrf": proof})
+        assert response.status == 404
     assert (await theirs.get("/api/users/me")).status == 200
     assert (await mine.get("/api/users/me")).status == 200
 
@@ -504,7 +504,7 @@ async def test_deleting_an_account_revokes_all_its_credentials(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await hub.organization("forest", await hub.user("nils"), mara="write")
-    tokens = await let_in(hub, "mara")
+    tokens = await authorize_device(hub, "mara")
     page = await browser.send(
         "/dashboard/delete", "/dashboard/delete", username="mara", password=PASSWORD
     )
@@ -522,7 +522,7 @@ async def test_deleting_an_account_revokes_all_its_credentials(
         assert not list(view.find(Owner, "user", "mara"))
         assert not list(view.find(Link, "user", "mara"))
         assert all(token.revoked_at for token in view.find(Token, "owner", "user:mara"))
-    assert len(mails(hub, "account_deleted")) == 1
+    assert len(queued_emails(hub, "account_deleted")) == 1
 
 
 async def test_the_name_of_a_deleted_account_stays_taken(tmp_path: Path) -> None:
@@ -533,10 +533,10 @@ async def test_the_name_of_a_deleted_account_stays_taken(tmp_path: Path) -> None
         await browser.send(
             "/dashboard/delete", "/dashboard/delete", username="mara", password=PASSWORD
         )
-        answer = await hub.nobody.post(
+        response = await hub.nobody.post(
             "/api/users", {"username": "Mara", "email": "new@example.org", "password": PASSWORD}
         )
-        assert answer.errors == {"username": "has already been taken"}
+        assert response.errors == {"username": "has already been taken"}
 
 
 @pytest.mark.parametrize(

@@ -89,21 +89,21 @@ async def test_one_click_unsubscribe_mutes_a_notification(
     looked = await sending.nobody.get(link, Accept="text/html")  # as a scanner does
     assert (looked.status, muted(sending)) == (200, ())
     for _ in range(2):
-        answer = await sending.nobody.request(
+        response = await sending.nobody.request(
             "POST",
             link,
             data=b"List-Unsubscribe=One-Click",
             headers={"Content-Type": "application/x-www-form-urlencoded"},
         )
-        assert answer.status == 200
+        assert response.status == 200
     assert muted(sending) == ("release_published",)
     with sending.hub.store.view() as view:
         rows = [row for row in view.scan(AuditRecord) if row.action == "email.options"]
     assert [(row.by, row.user) for row in rows] == [("nobody", "mara")]
 
-    for wrong in (link[:-1] + "x", link.replace("release_published", "advisory"), "/mails/off"):
+    for invalid in (link[:-1] + "x", link.replace("release_published", "advisory"), "/mails/off"):
         for method in ("GET", "POST"):
-            assert (await sending.nobody.request(method, wrong)).status == 404
+            assert (await sending.nobody.request(method, invalid)).status == 404
 
 
 async def test_security_emails_have_no_unsubscribe_link(sending: TestHub, mailbox: Mailbox) -> None:
@@ -120,8 +120,8 @@ async def test_publishers_of_a_private_package_are_notified_of_its_releases(hub:
     await hub.organization("acme", mara, tomas="write", vera="write")
     await tomas.publish(package("core", "1.0.0"), repository="acme")
     await mara.publish(package("core", "1.1.0"), repository="acme")
-    told = [(row.to, row.values["version"]) for row in queued(hub, "release_published")]
-    assert sorted(told) == [
+    emails = [(row.to, row.values["version"]) for row in queued(hub, "release_published")]
+    assert sorted(emails) == [
         ("mara@example.org", "1.1.0"),
         ("tomas@example.org", "1.0.0"),
         ("tomas@example.org", "1.1.0"),

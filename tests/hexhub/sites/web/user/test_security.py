@@ -58,9 +58,9 @@ async def test_two_factor_enrollment_uses_a_qr_code_and_a_confirmation(
     page = await browser.get(begun.location)
     assert "<svg" in page.text
     secret = _secret(page)
-    wrong = await browser.submit(page, "/dashboard/security/confirm", code="000000")
-    assert wrong.status == 422
-    assert _secret(wrong) == secret
+    rejected = await browser.submit(page, "/dashboard/security/confirm", code="000000")
+    assert rejected.status == 422
+    assert _secret(rejected) == secret
     assert (await Browser(hub).sign_in("mara", PASSWORD)).status == 303, "not on yet"
     done = await browser.submit(page, "/dashboard/security/confirm", code=code(hub, secret))
     assert len(set(_recovery(done))) == 10
@@ -75,10 +75,10 @@ async def test_the_secret_is_sealed_in_the_tables_and_shown_no_more(
     secret, codes = await _set_up(hub, browser)
     with hub.hub.store.view() as view:
         (row,) = view.scan(TwoFactor)
-        told = [mail.template for mail in view.scan(Mail)]
+        emails = [mail.template for mail in view.scan(Mail)]
     assert secret.encode() not in row.secret
     assert not set(codes) & set(row.recovery_hashes)
-    assert told[-1] == "two_factor_enabled"
+    assert emails[-1] == "two_factor_enabled"
     assert (await browser.get("/dashboard/security/setup")).location == "/dashboard/security"
 
 
@@ -103,8 +103,8 @@ async def test_new_recovery_codes_void_the_former(hub: TestHub, browser: Browser
 
 async def test_disabling_two_factor_requires_a_valid_code(hub: TestHub, browser: Browser) -> None:
     secret = await second_factor(hub, "mara")
-    wrong = await browser.send("/dashboard/security", "/dashboard/security/off", code="000000")
-    assert wrong.status == 422
+    rejected = await browser.send("/dashboard/security", "/dashboard/security/off", code="000000")
+    assert rejected.status == 422
     done = await browser.send(
         "/dashboard/security", "/dashboard/security/off", code=code(hub, secret)
     )

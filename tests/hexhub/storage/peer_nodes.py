@@ -23,10 +23,12 @@ SECRET = b"a secret that is long enough, yes"
 RESERVE = 1 << 20
 
 
-class One:
+class StorageNode:
     """One node: its storage, and the folder behind it."""
 
-    def __init__(self, name: str, folder: Path, nodes: dict[str, One], clock: ManualClock) -> None:
+    def __init__(
+        self, name: str, folder: Path, nodes: dict[str, StorageNode], clock: ManualClock
+    ) -> None:
         self.clock = clock
         self.name = name
         self.folder = folder
@@ -77,7 +79,7 @@ class One:
             for each in self.nodes.values()
         ]
 
-    def stop_answering(self) -> None:
+    def stop_responding(self) -> None:
         """Nobody listens at its address any more."""
         self.address = ("127.0.0.1", 1)
 
@@ -98,14 +100,14 @@ class One:
 
 
 @asynccontextmanager
-async def several(folder: Path, count: int) -> AsyncIterator[list[One]]:
+async def storage_nodes(folder: Path, count: int) -> AsyncIterator[list[StorageNode]]:
     """Nodes `n1`, `n2`, … that know one another, and share a clock."""
     clock = ManualClock()
-    nodes: dict[str, One] = {}
+    nodes: dict[str, StorageNode] = {}
     for number in range(1, count + 1):
         name = f"n{number}"
         (folder / name).mkdir()
-        nodes[name] = One(name, folder / name, nodes, clock)
+        nodes[name] = StorageNode(name, folder / name, nodes, clock)
     for node in nodes.values():
         node.address = await node.streams.listen(("127.0.0.1", 0))
     try:
