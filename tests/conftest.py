@@ -16,6 +16,33 @@ from tests.support import run_directory
 
 pytest_plugins = ["tests.ci.plugin", "tests.tiers"]
 
+# Show the compared values when an assertion fails in these support modules.
+pytest.register_assert_rewrite(
+    "tests.cluster.maintenance.sample_rows",
+    "tests.deploy.constraints",
+    "tests.deploy.generated_config",
+    "tests.end_to_end.device_flow",
+    "tests.end_to_end.production_install",
+    "tests.end_to_end.restores",
+    "tests.end_to_end.setup_lab",
+    "tests.hexhub.backup.archives",
+    "tests.hexhub.cli.checked_commands",
+    "tests.hexhub.cli.export_site",
+    "tests.hexhub.cli.local_machine",
+    "tests.hexhub.cli.name_scene",
+    "tests.hexhub.repositories.merged_registry",
+    "tests.hexhub.sites.api.access_table",
+    "tests.hexhub.sites.api.ci_jobs",
+    "tests.hexhub.sites.api.example_projects",
+    "tests.hexhub.sites.api.trusted_publishers",
+    "tests.hexhub.sites.web.admin.cluster_members",
+    "tests.hexhub.sites.web.sign_in.sso_flow",
+    "tests.hexhub.storage.ownership_checks",
+    "tests.upgrade.api_requests",
+    "tests.upgrade.rolling",
+    "tests.upgrade.saved_stores",
+)
+
 GRACE_S = 60
 """What a test whose time is over has for clearing up."""
 

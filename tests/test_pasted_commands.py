@@ -9,8 +9,8 @@ import pytest
 
 from hexhub import snippets
 from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS, examples_for
-from tests.hexhub.cli.test_printed_commands import COMMAND, ROOT, texts
-from tests.hexhub.snippets.test_catalog import TARGETS
+from tests.hexhub.cli.printed_commands import COMMAND, ROOT, texts
+from tests.hexhub.snippets.example_targets import TARGETS
 from tests.support.shell_hazards import find_hazards
 
 PROGRAMS = "curl|docker|escript|export|git|gleam|helm|hexhub|kubectl|mix|pipx?|rebar3|systemctl|uv"

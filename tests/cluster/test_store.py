@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
 from contextlib import nullcontext
 
 import pytest
@@ -23,36 +22,8 @@ from cluster.storage import log_entries
 from cluster.storage.state_machine import Applied, Outcome
 from cluster.table import pack
 from tests.cluster.conftest import OpenNode
+from tests.cluster.proposal_link import Link, ResultCallback
 from tests.cluster.tables import Counter, Note, increment, put, schema
-
-ResultCallback = Callable[[Applied | None, bool], None]
-
-
-class Link:
-    """Stands between a store and what orders its entries."""
-
-    ready = alone = sole_voter = sole_lease_holder = lease_valid = True
-    lease_seconds = 1.0
-    cut_off = False
-
-    def __init__(self, node: Node) -> None:
-        self.node = node
-        self.real = node.raft
-        self.sent: list[bytes] = []
-        node.store.attach(self)
-
-    def read(self, response: Callable[[int | None], None]) -> None:
-        self.real.read(response)
-
-    def settle(self, index: int, response: Callable[[int | None], None]) -> None:
-        self.real.settle(index, response)
-
-    def propose(self, entry: bytes, callback: ResultCallback) -> None:
-        self.sent.append(entry)
-        self.forward(entry, callback)
-
-    def forward(self, entry: bytes, callback: ResultCallback) -> None:
-        self.real.propose(entry, callback)
 
 
 class LosesFirstResponse(Link):
@@ -214,7 +185,7 @@ async def test_a_barrier_fails_without_a_confirmed_read(node, ready, sole_voter,
     link = Link(node)
     link.ready, link.sole_voter, link.cut_off = ready, sole_voter, cut_off
     if not sole_voter and not cut_off:
-        link.read = lambda response: response(None)
+        link.read = lambda callback: callback(None)
     with pytest.raises(NoLeader):
         await node.store.barrier()
     link.sole_voter, link.cut_off, link.read = False, False, link.real.read

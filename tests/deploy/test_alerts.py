@@ -14,8 +14,8 @@ from urllib.parse import quote
 import yaml
 
 from hexhub import __version__
+from tests.deploy.chart import objects
 from tests.deploy.control_plane import daemon
-from tests.deploy.test_chart import objects
 from tests.ports import free_port
 from tests.programs import require
 from tests.support import members

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from hexhub import __version__
-from tests.deploy.test_chart import objects, rendered
+from tests.deploy.chart import objects, rendered
 
 
 def pod(values):

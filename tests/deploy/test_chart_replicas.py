@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hexhub.config import load
-from tests.deploy.test_chart import SETS, egress, objects
+from tests.deploy.chart import SETS, egress, objects
 
 VOTERS, REPLICAS = "hexhub", "hexhub-replica"
 VALUES = SETS["read replicas"]

@@ -3,38 +3,21 @@
 import re
 import tomllib
 from importlib import metadata
-from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.deploy.constraints import LINES, ROOT, for_python, pins_for
+
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 DECLARED = [
     Requirement(line)
     for group in (PROJECT["dependencies"], *PROJECT["optional-dependencies"].values())
     for line in group
 ]
-LINES = (ROOT / "constraints.txt").read_text().splitlines()
 UPDATE = "update constraints.txt: see Dependencies in CONTRIBUTING.md"
-
-
-def for_python(requirements, python):
-    """Omit the requirements for other Python versions."""
-    return [
-        each
-        for each in requirements
-        if "python" not in str(each.marker) or each.marker.evaluate({"python_full_version": python})
-    ]
-
-
-def pins_for(python):
-    pinned = for_python(map(Requirement, LINES), python)
-    pins = {each.name: str(each.specifier).removeprefix("==") for each in pinned}
-    assert len(pins) == len(pinned)
-    return pins
 
 
 @pytest.fixture(scope="module", params=["3.11.2", "3.11.5", "3.15.0"])

@@ -13,17 +13,10 @@ from hexhub.cli import hexhub
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.server import service
 from hexhub.config import service_paths
+from tests.deploy.generated_config import generated
 from tests.programs import require
 
 NODES = ["--node", "127.0.0.1:4001", "--node", "127.0.0.1:4002"]
-
-
-def generated(*arguments: str, **environ: str) -> str:
-    result = CliRunner(env={"HEXHUB_URL": "https://hub.example.org", **environ}).invoke(
-        hexhub, ["gen-config", *arguments]
-    )
-    assert result.exit_code == 0, result.output
-    return result.stdout
 
 
 def run(*command: str) -> str:

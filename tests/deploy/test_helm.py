@@ -16,7 +16,7 @@ from hexhub.config import Config, load
 from hexhub.formats.configuration import hub_config_file
 from hexhub.formats.network import time_budgets
 from tests.deploy import kube_api
-from tests.deploy.test_chart import CHART, ROOT, SETS, egress
+from tests.deploy.chart import CHART, ROOT, SETS, egress
 from tests.programs import require
 from tests.upgrade import releases
 

@@ -17,8 +17,8 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from hexhub import __version__
+from tests.deploy.constraints import pins_for
 from tests.deploy.images import Engine, engine_with_base
-from tests.deploy.test_constraints import pins_for
 from tests.ports import free_ports
 from tests.programs import require
 from tests.support import packages

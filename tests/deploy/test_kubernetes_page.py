@@ -13,7 +13,8 @@ import pytest
 
 from hexhub import __version__
 from tests.deploy import kubelet, manual
-from tests.deploy.test_chart import CHART
+from tests.deploy.backup_values import BACKUPS
+from tests.deploy.chart import CHART
 from tests.support import packages
 from tests.support.node import ROOT, request
 from tests.support.polling import until
@@ -21,12 +22,6 @@ from tests.support.polling import until
 pytestmark = pytest.mark.timeout(900)
 
 TARBALL = packages.tarball("oak", "1.0.0", packages.mix_project("oak", "1.0.0"))
-BACKUPS = {
-    "settings": {"HEXHUB_BACKUP_DIR": "/backups"},
-    "secrets": {"settings": {"HEXHUB_BACKUP_PASSPHRASE": "a passphrase for backups"}},
-    "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
-    "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
-}
 
 
 def section(heading):

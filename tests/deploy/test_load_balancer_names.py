@@ -15,8 +15,8 @@ import dns.rdatatype
 import dns.rrset
 import pytest
 
-from tests.deploy.test_gen_config import generated
-from tests.deploy.test_load_balancers import BROWSER, FakeNode
+from tests.deploy.fake_nodes import BROWSER, FakeNode
+from tests.deploy.generated_config import generated
 from tests.end_to_end import balancers
 from tests.programs import require
 from tests.support.own_network import own_network

@@ -1,15 +1,13 @@
 """The generated HAProxy, nginx and Caddy configurations, run in front of nodes with faults."""
 
 import re
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from tests.deploy.test_gen_config import generated
+from tests.deploy.fake_nodes import BROWSER, FakeNode
+from tests.deploy.generated_config import generated
 from tests.end_to_end import balancers
 from tests.support.polling import until
 
@@ -19,46 +17,6 @@ READ_TIMEOUT = {
     "nginx": r"(?<=proxy_read_timeout )5(?=s)",
     "caddy": r"(?<=response_header_timeout )10(?=s)",
 }
-BROWSER = {"Accept": "text/html,*/*"}
-
-
-class Handler(BaseHTTPRequestHandler):
-    """Echoes the node's name, the request line and the body."""
-
-    def respond(self):
-        node = self.server
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        node.received.append(self.path)
-        node.forwarded[self.path] = self.headers.get_all("X-Forwarded-For")
-        node.thawed.wait()
-        if self.path == "/api/crash":
-            return
-        text = f"{node.name} {self.command} {self.path} ".encode() + body
-        route = self.path.partition("?")[0]
-        with suppress(OSError):
-            self.send_response(node.statuses.get(self.path, node.statuses.get(route, 200)))
-            self.send_header("Content-Length", str(len(text)))
-            self.end_headers()
-            self.wfile.write(text)
-
-    do_GET = do_POST = do_DELETE = respond
-
-    def log_message(self, *_):
-        pass
-
-
-class FakeNode(ThreadingHTTPServer):
-    request_queue_size = 64
-
-    def __init__(self, name, address=("127.0.0.1", 0)):
-        super().__init__(address, Handler)
-        self.name = name
-        self.statuses = {}
-        self.received = []
-        self.forwarded = {}
-        self.thawed = threading.Event()
-        self.thawed.set()
-        threading.Thread(target=self.serve_forever, args=(0.02,)).start()
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ import shutil
 import pytest
 
 from tests.deploy import manual
+from tests.deploy.chart import CHART
 from tests.deploy.kubelet import secret_files
-from tests.deploy.test_chart import CHART
 from tests.programs import require
 from tests.upgrade.releases import PREVIOUS_VERSION
 

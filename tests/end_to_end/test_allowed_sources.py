@@ -12,12 +12,13 @@ from contextlib import ExitStack
 
 import pytest
 
-from hexhub.formats.dependencies.build_downloads import PLATFORMS, tool_url
+from hexhub.formats.dependencies.build_downloads import tool_url
 from hexhub.snippets import Target, render
 from tests import programs
 from tests.end_to_end import balancers, hex_clients
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.nif_packages import LINUX, NIFS, nif_package
 from tests.hexhub.packages import plain_tar
 from tests.support import members
 from tests.support.node import RunningNode
@@ -28,25 +29,7 @@ from tests.support.source_registry import PEM, Registry
 pytestmark = pytest.mark.mix
 
 SCRIPT = b"#!/bin/sh\necho works\n"
-NIFS = {
-    "rusty": ("checksum-Elixir.Rusty.exs", "rustler_precompiled/precompiled_nifs", "librusty-v1.0.0-nif-2.15-{}-unknown-{}.so.tar.gz"),
-    "made": ("checksum.exs", "elixir_make", "made-nif-2.16-{}-{}-1.0.0.tar.gz"),
-}  # fmt: skip
 TOOLS = {"esbuild": "Esbuild", "tailwind": "Tailwind", "dart_sass": "DartSass", "bun": "Bun"}
-LINUX = ("linux-x64", "linux-arm64")
-
-
-def nif_package(origin, name, variants=("",)):
-    """Compiling it fails unless an archive is in its library's cache."""
-    checksum_file, cache, pattern = NIFS[name]
-    archives = [pattern.format(*PLATFORMS[each]) for each in LINUX]
-    archives = [each.replace(".so.", f"{variant}.so.") for variant in variants for each in archives]
-    origin.files |= {f"/acme/{name}/releases/download/v1.0.0/{a}": a.encode() for a in archives}
-    sums = ",".join(f'"{a}" => "sha256:{hashlib.sha256(a.encode()).hexdigest()}"' for a in archives)
-    load = f'[_] = File.ls!(:filename.basedir(:user_cache, "{cache}"))'
-    files = {checksum_file: f"%{{{sums}}}".encode(), "lib/load.ex": load.encode()}
-    links = {"GitHub": f"{origin.url}/acme/{name}"}
-    return tarball(name, "1.0.0", mix_project(name, "1.0.0") | files, pages=links)
 
 
 def tool_package(name):

@@ -7,16 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.end_to_end.backup_page import archive_blocks
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode, run
-
-PAGE = ROOT / "docs/operations/backup.md"
-
-
-def archive_blocks() -> list[str]:
-    """The page's shell blocks, except those for S3, which test_disaster_recovery.py runs."""
-    blocks = re.findall(r"^```sh\n(.*?)^```", PAGE.read_text("utf-8"), flags=re.M | re.S)
-    return [block for block in blocks if "s3://" not in block]
 
 
 def lines() -> list[str]:

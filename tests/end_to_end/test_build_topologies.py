@@ -8,8 +8,8 @@ import pytest
 
 from hexhub.formats.network import time_budgets
 from tests.end_to_end import balancers
-from tests.end_to_end.test_allowed_sources import nif_package
-from tests.end_to_end.test_complete_setup import ORIGINS, assert_builds, fetched, running_lab
+from tests.end_to_end.nif_packages import nif_package
+from tests.end_to_end.setup_lab import ORIGINS, assert_builds, fetched, running_lab
 from tests.ports import free_ports
 from tests.support import setup_page
 from tests.support.node import RunningNode

@@ -21,16 +21,16 @@ import pytest
 import yaml
 
 from hexhub.formats.packages.tarball import read_metadata
-from tests.deploy.test_gen_config import generated
+from tests.deploy.generated_config import generated
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy
+from tests.end_to_end.ci_claims import JOB
 from tests.end_to_end.clean import Machine
+from tests.end_to_end.device_flow import shown_address
+from tests.end_to_end.fake_time import Clock
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import write_project
 from tests.end_to_end.person import Person
-from tests.end_to_end.test_clocks import Clock
-from tests.end_to_end.test_mirror import mirroring
-from tests.end_to_end.test_oauth import shown_address
-from tests.end_to_end.test_trusted_publishing import JOB
 from tests.ports import free_port
 from tests.support import members, setup_page
 from tests.support.issuer import issuing_beside

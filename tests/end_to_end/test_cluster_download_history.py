@@ -3,7 +3,7 @@
 import json
 from contextlib import ExitStack
 
-from tests.end_to_end.test_read_replicas import Cluster, exchange, package
+from tests.end_to_end.replica_cluster import Cluster, exchange, package
 from tests.hexhub.packages import docs
 from tests.support.polling import until
 

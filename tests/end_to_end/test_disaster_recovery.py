@@ -1,46 +1,20 @@
 """The disaster recovery drills, with the commands of docs/operations/backup.md."""
 
 import re
-import select
 import shutil
-import socket
-import socketserver
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 
 import pytest
 
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.stalling_proxy import StallingProxy
 from tests.end_to_end.traffic import package, sha256
 from tests.support import members
 from tests.support.node import ROOT
 from tests.support.polling import PATIENCE_S, until
-
-
-class StallingProxy(socketserver.ThreadingTCPServer):
-    """Forwards connections to a local port, but withholds the request that contains `marker`."""
-
-    daemon_threads = True
-    request_queue_size = 64
-
-    def __init__(self, port, marker):
-        super().__init__(("127.0.0.1", 0), None)
-        self.port, self.marker, self.stalled = port, marker, threading.Event()
-
-    def finish_request(self, client, address):
-        with suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as server:
-            while True:
-                source = select.select([client, server], [], [])[0][0]
-                data = source.recv(1 << 16)
-                if source is client and self.marker in data:
-                    self.stalled.set()
-                    while data := client.recv(1 << 16):
-                        pass
-                if not data:
-                    return
-                (server if source is client else client).sendall(data)
 
 
 def manual(heading, folder, without=None):

@@ -2,18 +2,16 @@
 
 import re
 import subprocess
-import textwrap
 from contextlib import ExitStack
 
 import pytest
 
-from tests.deploy.manual import blocks
-from tests.end_to_end.test_backup import archive_blocks
-from tests.end_to_end.test_production_pages import (
+from tests.end_to_end.backup_page import archive_blocks
+from tests.end_to_end.expansion_page import CHECK, EXPAND, JOIN, commands_of, inline_command
+from tests.end_to_end.production_install import (
     CA,
     assert_serves,
     hub as hub,
-    read_page,
     shared as shared,
 )
 from tests.support.debian_machine import HOST, debian_machine
@@ -22,21 +20,6 @@ from tests.support.own_network import own_network
 pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
 
 
-def private(commands):
-    return commands.replace("gen-config caddy", "gen-config caddy --tls-internal")
-
-
-def commands_of(page, heading):
-    return [private(textwrap.dedent(each)) for each in blocks(f"operations/{page}", heading)]
-
-
-def inline_command(heading, start, page="cluster.md"):
-    return re.search(rf"`(\S*hexhub {start}.*?)`", read_page(page).partition(f"# {heading}\n")[2])[
-        1
-    ]
-
-
-EXPAND, JOIN, CHECK = commands_of("cluster.md", "Expand the production setup")
 SCP = "scp() { cp -r settings/hexhub /etc/; }\n"
 """These machines have no SSH server. tests/deploy/systemd runs the real command."""
 

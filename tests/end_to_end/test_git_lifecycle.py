@@ -9,13 +9,13 @@ import pytest
 
 from tests.end_to_end import balancers
 from tests.end_to_end.minio import Minio
-from tests.end_to_end.test_restore import restore
-from tests.hexhub.sites.test_git import NEW, OLD, PROJECT, REFS, REMOTE, commit, manifest
+from tests.end_to_end.restores import restore
+from tests.hexhub.sites.git_remotes import NEW, OLD, PROJECT, REFS, REMOTE, commit, manifest
 from tests.support import members
 from tests.support.git import git
 from tests.support.node import RunningNode, request
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.rolling import upgrade
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.end_to_end import balancers
 from tests.end_to_end.clean import Machine, blocks
-from tests.hexhub.sites.test_git import NEW, REFS, REMOTE, UPLOAD, commit, want
+from tests.hexhub.sites.git_remotes import NEW, REFS, REMOTE, UPLOAD, commit, want
 from tests.programs import require
 from tests.support import members
 from tests.support.git import git

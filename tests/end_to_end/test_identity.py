@@ -4,7 +4,7 @@ import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.end_to_end.test_read_replicas import Cluster
+from tests.end_to_end.replica_cluster import Cluster
 from tests.support.members import MemberNode
 from tests.support.polling import until
 

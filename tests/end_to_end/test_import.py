@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import io
 import json
 import os
 import sys
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -22,6 +20,7 @@ from hexhub.formats.repository.registry_values import (
     Retired,
     RetirementReason,
 )
+from tests.end_to_end.phoenix_backups import phoenix_backup
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs, package
 from tests.support.node import ROOT, RunningNode, run
@@ -99,15 +98,6 @@ def test_tarballs_that_do_not_match_the_registry_are_skipped(
     (folder / "packages/decimal").write_bytes(b"unsigned")
     code, report = reported(node, "static", str(folder), "--repository=hexpm")
     assert "packages/decimal" in report["skipped"]
-
-
-def phoenix_backup(path: Path, files: dict[str, bytes]) -> Path:
-    with tarfile.open(path, "w") as archive:
-        for name, body in files.items():
-            info = tarfile.TarInfo(name)
-            info.size = len(body)
-            archive.addfile(info, io.BytesIO(body))
-    return path
 
 
 def test_a_phoenix_backup_is_imported_with_users_owners_and_docs(

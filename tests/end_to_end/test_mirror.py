@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.between import UpstreamProxy, upstream_proxy
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import Mix
 from tests.end_to_end.rebar3 import Rebar3Project, Repository
 from tests.support.node import RunningNode
@@ -75,20 +76,6 @@ def upstream_key(upstream: RunningNode, tmp_path_factory: pytest.TempPathFactory
     file = tmp_path_factory.mktemp("key") / "upstream.pem"
     file.write_text(upstream.public_key())
     return file
-
-
-def mirroring(url: str, key: Path) -> dict[str, str]:
-    """The settings of a mirror of the upstream at a URL."""
-    return {
-        "UPSTREAM_ENABLED": "true",
-        "UPSTREAM_URL": url,
-        "UPSTREAM_REPO_URL": url,
-        "UPSTREAM_API_URL": url + "/api",
-        "UPSTREAM_BUILDS_URL": url,
-        "UPSTREAM_PUBLIC_KEY_FILE": str(key),
-        "UPSTREAM_RETRY_DELAY": "100",
-        "DEPENDENCY_CHECK": "upstream",
-    }
 
 
 @pytest.fixture(scope="module")

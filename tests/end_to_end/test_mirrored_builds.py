@@ -12,8 +12,8 @@ from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.snippets import Target, render
 from tests import programs
 from tests.end_to_end import hex_clients
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import RunningNode
 from tests.support.origins import Origin
 from tests.support.packages import mix_project, tarball

@@ -5,10 +5,10 @@ import re
 import pytest
 
 from tests.end_to_end import hex_clients
+from tests.end_to_end.ci_claims import JOB
+from tests.end_to_end.device_flow import shown_address
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
-from tests.end_to_end.test_oauth import shown_address
-from tests.end_to_end.test_trusted_publishing import JOB
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import mix_project, tarball

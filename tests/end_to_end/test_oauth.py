@@ -6,15 +6,13 @@ import hashlib
 import json
 import re
 import subprocess
-import time
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import pyotp
 import pytest
 
 from tests.end_to_end import hex_clients, rebar3
+from tests.end_to_end.device_flow import WAIT_S, Account, create_account, shown_address
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Response, RunningNode
@@ -23,26 +21,6 @@ from tests.support.packages import tarball
 GLEAM = "877731e8-cb88-45e1-9b84-9214de7da421"
 MIX = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
 DEVICE = "urn:ietf:params:oauth:grant-type:device_code"
-WAIT_S = 120.0
-
-
-@dataclass(frozen=True)
-class Account:
-    """A signed-in user with two-factor authentication."""
-
-    browser: Person
-    secret: str
-
-    @property
-    def code(self) -> str:
-        return pyotp.TOTP(self.secret).now()
-
-    def let_in(self, address: str) -> None:
-        """Open the address that a client shows, and agree to everything."""
-        page = self.browser.get(address)
-        response = self.browser.submit(page, "/oauth/device")
-        done = self.browser.submit(response, "/oauth/device/authorize", decision="approve")
-        assert b"Device authorized" in done.body, done.body
 
 
 @pytest.fixture(scope="module")
@@ -50,18 +28,6 @@ def account(node: RunningNode) -> Account:
     created = create_account(node, "mara")
     node.create_organization("acme", admin="mara")
     return created
-
-
-def create_account(node: RunningNode, name: str) -> Account:
-    node.create_user(name)
-    browser = Person(node)
-    browser.sign_in(name, PASSWORD)
-    page = browser.submit(browser.get("/dashboard/security"), "/dashboard/security/begin")
-    (shown,) = set(re.findall(r"<code>((?:[A-Z2-7]{4} ?){8})</code>", page.body.decode()))
-    secret = str(shown).replace(" ", "")
-    done = browser.submit(page, "/dashboard/security/confirm", code=pyotp.TOTP(secret).now())
-    assert b"is enabled" in done.body
-    return Account(browser, secret)
 
 
 def post(node: RunningNode, path: str, fields: dict[str, Any], **headers: str) -> Response:
@@ -94,22 +60,6 @@ def signed_in(mix: Mix, account: Account, tmp_path_factory: pytest.TempPathFacto
     assert process.returncode == 0
     assert "You are authenticated!" in printed
     return mix
-
-
-def shown_address(process: subprocess.Popen[str]) -> str:
-    """The address that the client prints, for a browser that it could not open."""
-    assert process.stdout is not None
-    deadline = time.monotonic() + WAIT_S
-    seen = ""
-    while time.monotonic() < deadline:
-        line = process.stdout.readline()
-        seen += line
-        found = re.search(r"http://\S+/oauth/device\?user_code=\w+", line)
-        if found:
-            return found[0]
-        if not line and process.poll() is not None:
-            break
-    raise AssertionError(f"no address was shown:\n{seen}")
 
 
 @pytest.mark.mix

@@ -7,7 +7,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from tests.end_to_end.test_restore import bucket as bucket
+from tests.end_to_end.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.support.node import ROOT, RunningNode

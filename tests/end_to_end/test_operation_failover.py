@@ -4,26 +4,13 @@ import threading
 
 import pytest
 
+from tests.end_to_end.large_packages import publish_large_package, release_count
 from tests.support.members import start
-from tests.support.packages import Requirement, tarball
+from tests.support.packages import tarball
 from tests.support.polling import until
 
 RELEASES = 100
 ATTEMPTS = 5
-
-
-def publish_large_package(node, key, organization, count):
-    """Publish `core`. Its many requirements make a few releases as large as thousands."""
-    needs = {f"library_{number}": Requirement("~> 1.0") for number in range(400)}
-    for number in range(count):
-        archive = tarball("core", f"1.0.{number}", {"a": b"a"}, requirements=needs)
-        node.must_publish(archive, key, organization)
-
-
-def release_count(node, key, repository):
-    path, headers = f"/api/repos/{repository}/packages/core", {"accept": "application/json"}
-    response = node.request("GET", path, key=key, headers=headers)
-    return len(response.json()["releases"]) if response.status == 200 else 0
 
 
 def kill_leader_during_move(members, source, target):

@@ -8,11 +8,11 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.end_to_end.test_restore import bucket as bucket
+from tests.end_to_end.operations_pages import DOCS
+from tests.end_to_end.restores import bucket as bucket
 from tests.hexhub.packages import package
-from tests.support.node import ROOT, RunningNode
+from tests.support.node import RunningNode
 
-DOCS = ROOT / "docs"
 ELSEWHERE = ("hexhub import", "hexhub gen-config sys", "hexhub storage migration", "hexhub job")
 """Lines that other tests run: they need another registry, an installation that a service can run,
 a cluster or a running job."""

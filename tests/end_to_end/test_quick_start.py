@@ -17,8 +17,8 @@ import click
 import pytest
 
 from tests.end_to_end.clean import Checkout, Machine
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import mix_home, require_mix
-from tests.end_to_end.test_mirror import mirroring
 from tests.programs import require
 from tests.support.node import ROOT
 from tests.support.own_network import own_network

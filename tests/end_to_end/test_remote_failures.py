@@ -11,7 +11,7 @@ from tests.support import members
 from tests.support.node import ROOT, run
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 ENDLESS_COMPACTION = """
 import asyncio, cluster

@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from hexhub.backup import read
+from tests.end_to_end.restores import bucket as bucket, offline, restore
 from tests.hexhub.packages import docs, package
-from tests.hexhub.storage import buckets
 from tests.ports import free_ports
 from tests.support.members import SECRET, start
-from tests.support.node import ROOT, Output, RunningNode, run
+from tests.support.node import ROOT, RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
 
@@ -33,20 +32,6 @@ def phrase(tmp_path: Path) -> Path:
     file = tmp_path / "passphrase"
     file.write_text("correct horse battery\n")
     return file
-
-
-def offline(data: Path, *arguments: str, **settings: str) -> Output:
-    """Run `hexhub ARGUMENTS` where no node runs."""
-    environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(data), **settings}
-    command = [sys.executable, "-m", "hexhub", *arguments]
-    return run(command, cwd=ROOT, environment=environment)
-
-
-def restore(backup: Path, phrase: Path, data: Path, **settings: str) -> None:
-    done = offline(
-        data, "backup", "restore", str(backup), "--passphrase-file", str(phrase), **settings
-    )
-    assert done.code == 0, done
 
 
 def fill(node: RunningNode) -> str:
@@ -146,25 +131,6 @@ def test_root_secret_rotation_keeps_client_keys_valid(tmp_path: Path) -> None:
             check(node, key, fingerprint)
     finally:
         members.stop()
-
-
-@pytest.fixture
-def bucket() -> Iterator[Mapping[str, str]]:
-    """The settings of a node that keeps its objects in a bucket."""
-    with buckets.server() as server:
-        created = asyncio.run(buckets.make_bucket(server))
-        host, _, port = server.removeprefix("http://").partition(":")
-        yield {
-            "STORAGE_TYPE": "s3",
-            "S3_BUCKET": created.name,
-            "AWS_S3_HOST": host,
-            "AWS_S3_PORT": port,
-            "AWS_S3_SCHEME": "http",
-            "AWS_S3_PATH_STYLE": "true",
-            "AWS_REGION": "us-east-1",
-            "AWS_ACCESS_KEY_ID": buckets.KEYS["access_key_id"],
-            "AWS_SECRET_ACCESS_KEY": buckets.KEYS["secret_access_key"],
-        }
 
 
 def test_backups_are_restored_from_disk_to_s3_and_back(

@@ -5,7 +5,7 @@ docs/clients.md lists the situations in which a selector does not apply.
 
 import pytest
 
-from tests.end_to_end.test_complete_setup import fetched, replace_in
+from tests.end_to_end.setup_lab import fetched, replace_in
 from tests.end_to_end.used_laptop import HEXPM, HUB, PERSONAL, SAVED, STRAY, Laptop, running_world
 from tests.support.packages import mix_project, tarball
 

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from hexhub.snippets import setup_script
-from tests.end_to_end.test_complete_setup import replace_in
+from tests.end_to_end.setup_lab import replace_in
 from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
 from tests.hexhub.http import certificates
 from tests.support import setup_page

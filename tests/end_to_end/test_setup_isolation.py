@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from tests.end_to_end.test_complete_setup import replace_in, selector
+from tests.end_to_end.setup_lab import replace_in, selector
 from tests.end_to_end.used_laptop import (
     FETCH,
     HUB,

@@ -20,7 +20,7 @@ from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
-from tests.hexhub.domain.trusted_publishing.test_ci_claims import GITHUB
+from tests.hexhub.domain.trusted_publishing.example_claims import GITHUB
 from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import signal
 
@@ -12,13 +11,10 @@ from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
+from tests.end_to_end.signing_keys import rotate
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
-
-
-def rotate(node):
-    return json.loads(node.command("signing-key", "rotate", "--yes", "--json"))
 
 
 def publish(node, key, name, version, organization=None):

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from hexhub.snippets import Target, render
+from tests.end_to_end.ci_claims import JOB
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
 from tests.programs import require
@@ -16,17 +17,6 @@ from tests.support.packages import mix_project, tarball
 from tests.support.setup_page import without_installation
 
 pytestmark = pytest.mark.mix
-
-JOB = {
-    "repository": "acme/core",
-    "repository_id": "74",
-    "repository_owner_id": "65",
-    "sha": "3f2c1a9e5b",
-    "workflow_ref": "acme/core/.github/workflows/publish.yml@refs/tags/v1.0.0",
-    "event_name": "push",
-    "environment": "release",
-    "run_id": "1827",
-}
 
 
 @pytest.fixture(autouse=True)

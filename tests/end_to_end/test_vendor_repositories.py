@@ -7,12 +7,13 @@ import pytest
 from hexhub.formats.crypto import signing_key
 from hexhub.snippets import Target, render
 from tests.end_to_end import balancers, hex_clients
+from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.vendor_setup import package, prepare
 from tests.ports import free_port
 from tests.support import members
 from tests.support.node import RunningNode
-from tests.support.packages import Requirement, mix_project, tarball
+from tests.support.packages import Requirement
 from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 
@@ -22,10 +23,6 @@ DEPENDENCIES = (
     '[{:oban_pro, "~> 1.0", repo: "oban"}, {:billing, "~> 1.0", organization: "globex"},'
     ' {:core, "~> 1.0", organization: "acme"}]'
 )
-
-
-def package(name, **needs):
-    return tarball(name, "1.0.0", mix_project(name, "1.0.0"), requirements=needs)
 
 
 def registries():
@@ -40,15 +37,6 @@ def registries():
     vendor.secret = "license"
     del vendor.build().files["/names"], vendor.files["/versions"]
     return hexpm.build(), vendor
-
-
-def prepare(node):
-    """Create acme with its package, and return an organization key."""
-    node.create_user("mara")
-    node.create_organization("acme", "mara")
-    node.must_publish(package("core"), node.create_key("mara", "api"), "acme")
-    permissions = [{"domain": "repository", "resource": "acme"}]
-    return node.operator("POST", "/keys", name="ci", org="acme", permissions=permissions)["secret"]
 
 
 def install(folder, project, client, url, key, vendor):

@@ -27,8 +27,8 @@ from hexhub.config import (
 )
 from hexhub.errors import CannotStart
 from hexhub.node import keyring
+from tests.hexhub.example_config import CHECKOUT, configured
 
-CHECKOUT = Path("/checkout")
 CANARY = "canary-9f27c1d0-never-shown-anywhere"
 
 # The names that also work bare, each with a value that is not its default; TLS_CERT and
@@ -89,16 +89,6 @@ OTHER = {
     "SECRET_SCAN": "block",
     "PASSWORD_SIGN_IN": "true",
 }
-
-
-def configured(
-    environ: Mapping[str, str] | None = None,
-    *,
-    file: Path | None = None,
-    flags: Mapping[str, str] | None = None,
-    checkout: Path = CHECKOUT,
-) -> Config:
-    return load(environ or {}, checkout=checkout, file=file, flags=flags or {})
 
 
 def source(config: Config, name: str) -> str:

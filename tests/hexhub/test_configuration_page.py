@@ -7,7 +7,7 @@ from pathlib import Path
 
 from hexhub.config import describe, load, reference
 from hexhub.config.reference import BEGIN
-from tests.deploy.test_image import ROOT
+from tests.support.node import ROOT
 
 
 def page() -> str:

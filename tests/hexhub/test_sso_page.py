@@ -9,7 +9,7 @@ import pytest
 
 from hexhub.config import load
 from hexhub.node.components import provider_settings
-from tests.deploy.test_image import ROOT
+from tests.support.node import ROOT
 
 PAGE = (ROOT / "docs/sso.md").read_text("utf-8")
 BLOCKS = dict(re.findall(r"^### ([^\n]+)\n\n```toml\n(.+?)```$", PAGE, flags=re.M | re.S))

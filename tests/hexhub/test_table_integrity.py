@@ -15,7 +15,7 @@ from hexhub.cli.maintenance.tables import check_tables
 from hexhub.errors import Unavailable
 from hexhub.local import private_files
 from tests.cluster.damage import PAGE, overwrite, snapshot_file, state_file, zero_pages
-from tests.hexhub.backup.test_backup import backup
+from tests.hexhub.backup.archives import backup
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage.maintenance import publish, run_task
 

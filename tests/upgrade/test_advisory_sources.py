@@ -13,8 +13,8 @@ from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_mixed_mirror import Handler
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
+from tests.upgrade.upstream_handler import Handler
 
 OTHERS = [record(f"OTHER-{number}", f"library_{number}") for number in range(20_000)]
 

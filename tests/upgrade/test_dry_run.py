@@ -10,13 +10,13 @@ from hexhub import __version__
 from hexhub.cli import hexhub
 from hexhub.cli.server import upgrade_preview
 from hexhub.mirror.operations import blocked_preview
-from tests.end_to_end.test_mirror import mirroring
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.end_to_end.mirror_settings import mirroring
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
-from tests.upgrade.test_upgrade import read_files
+from tests.upgrade.saved_stores import read_files
 
 TARBALLS = {
     "acorn-1.0.0": package("acorn"),

@@ -3,12 +3,12 @@
 import json
 from contextlib import ExitStack
 
-from tests.end_to_end.test_mirror import mirroring
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.end_to_end.mirror_settings import mirroring
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
-from tests.upgrade.test_mirror_commands_0_3 import hexhub
+from tests.upgrade.released_cli import hexhub
 
 
 def test_an_earlier_hub_imports_an_export_with_advisories(tmp_path):

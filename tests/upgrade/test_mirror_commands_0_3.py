@@ -1,20 +1,14 @@
 """The mirror commands between a 0.3.0 and a current CLI and hub."""
 
 import json
-import sys
 from contextlib import ExitStack
 
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
-from tests.support.node import ROOT, RunningNode, run
+from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
-
-
-def hexhub(root, node, *arguments, **environment):
-    """Run the CLI of the checkout at `root` against a node."""
-    command = [sys.executable, "-m", "hexhub", *arguments]
-    return run(command, cwd=root, environment=node.environment | environment)
+from tests.upgrade.released_cli import hexhub
 
 
 def test_either_cli_exports_and_imports_with_either_hub(tmp_path):

@@ -1,6 +1,5 @@
 """Access control in a cluster where one member still runs an earlier release."""
 
-import json
 import socket
 
 import pytest
@@ -10,7 +9,8 @@ from tests.hexhub.sites.scim.directory import GROUP, PATCH, USER
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.api_requests import send
+from tests.upgrade.rolling import upgrade, wait_for_migration
 from tests.upgrade.write import fill
 
 
@@ -24,14 +24,6 @@ def sso():
             "HEXHUB_OIDC_CLIENT_ID": "hexhub",
             "HEXHUB_OIDC_CLIENT_SECRET": "secret",
         }
-
-
-def send(node, key, method, path, value=None):
-    body = None if value is None else json.dumps(value).encode()
-    headers = {"content-type": "application/json", "accept": "application/json"}
-    response = node.request(method, path, key=key, body=body, headers=headers)
-    assert response.status < 300, response.body
-    return json.loads(response.body or "null")
 
 
 def check_suspensions(new, old):

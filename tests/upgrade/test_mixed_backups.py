@@ -24,14 +24,14 @@ from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from hexhub.node import components
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
-from tests.end_to_end.test_disaster_recovery import StallingProxy
+from tests.end_to_end.stalling_proxy import StallingProxy
 from tests.end_to_end.traffic import sha256
 from tests.hexhub.packages import package
 from tests.support import members, node as nodes
 from tests.support.members import MemberNode
 from tests.support.polling import PATIENCE_S, until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 from tests.upgrade.write import PASSPHRASE, enable_controls, fill
 
 URL = f"s3://{BUCKET}/backups"

@@ -7,8 +7,8 @@ import pytest
 from tests.support.locks import mix_lock
 from tests.support.members import start
 from tests.upgrade import releases
-from tests.upgrade.test_mixed_access_control import send
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.api_requests import send
+from tests.upgrade.rolling import upgrade, wait_for_migration
 from tests.upgrade.write import fill
 
 PROJECT = "/api/orgs/acme/projects/shop"

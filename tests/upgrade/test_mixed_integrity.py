@@ -7,7 +7,7 @@ from tests.cluster.damage import change_value, state_file, zero_pages
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
 def check(node):

@@ -3,7 +3,7 @@
 from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 CREATE = ("key", "create", "limited", "--org", "acme", "--preset")
 PRESETS = (("publish-only",), ("fetch-packages", "--package", "core"))

@@ -6,35 +6,23 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 
 import pytest
 
 from bench import mock_upstream
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.mirror_settings import mirroring
 from tests.ports import free_ports
 from tests.support.members import MemberNode, start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.rolling import upgrade
+from tests.upgrade.upstream_handler import Handler
 
 LONG_AGO = datetime(2024, 1, 1, tzinfo=UTC)
 PINE = "/packages/pine"
-
-
-class Handler(BaseHTTPRequestHandler):
-    def do_GET(self):
-        body = self.server.files.get(self.path)
-        self.server.requests[self.path] += 1
-        self.send_response(404 if body is None else 200)
-        self.send_header("Content-Length", str(len(body or b"")))
-        self.end_headers()
-        self.wfile.write(body or b"")
-
-    def log_message(self, *_):
-        pass
 
 
 class Upstream(ThreadingHTTPServer):

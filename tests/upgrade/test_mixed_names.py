@@ -2,19 +2,14 @@
 
 from contextlib import ExitStack
 
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.packages import package
-from tests.support.locks import mix_lock
 from tests.support.members import start
 from tests.support.node import RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-
-def finding_kinds(node, name):
-    report = node.request("POST", "/api/check", body=mix_lock({name: "1.0.0"})).json()
-    return [reason["kind"] for each in report["findings"] for reason in each["reasons"]]
+from tests.upgrade.gate_findings import finding_kinds
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
 @releases.previous_and(releases.V0_3_0, releases.V0_5_0)

@@ -1,10 +1,10 @@
 """Batched operations while one member still runs an earlier release."""
 
-from tests.end_to_end.test_operation_failover import publish_large_package, release_count
+from tests.end_to_end.large_packages import publish_large_package, release_count
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
 @releases.previous_and(releases.V0_3_0, releases.V0_5_0)

@@ -5,15 +5,15 @@ from contextlib import ExitStack
 from http.server import ThreadingHTTPServer
 
 from hexhub.formats.repository.registry_values import Severity
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.mirror_settings import mirroring
 from tests.support.hex_upstream import HexUpstream
 from tests.support.members import start
 from tests.support.polling import until
 from tests.support.source_registry import PEM
 from tests.upgrade import releases
-from tests.upgrade.test_mixed_mirror import Handler
-from tests.upgrade.test_mixed_names import finding_kinds
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.gate_findings import finding_kinds
+from tests.upgrade.rolling import upgrade
+from tests.upgrade.upstream_handler import Handler
 
 BEFORE = [f"before_{number}" for number in range(2)]
 DURING = [f"during_{number}" for number in range(8)]

@@ -12,8 +12,8 @@ from tests.hexhub.grants import MIX
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_mixed_access_control import send
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.api_requests import send
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 JOB_KEYS, TOKENS = 20_000, 4_000
 NAMES = "/repos/acme/names"

@@ -4,7 +4,7 @@ from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 TARBALL = "/tarballs/pine-1.0.0.tar"
 

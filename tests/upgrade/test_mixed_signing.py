@@ -5,7 +5,7 @@ from tests.support.chained_upstream import HEADER, KEY_LISTS, Phase
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.rolling import upgrade
 
 CACHED = [f"cached{number}" for number in range(9)]
 UNCACHED = [f"uncached{number}" for number in range(9)]

@@ -7,7 +7,7 @@ from tests.end_to_end.traffic import package
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.rolling import upgrade
 
 
 def sharing(node):

@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases

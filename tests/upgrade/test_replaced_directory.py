@@ -12,7 +12,7 @@ from tests.support import provider
 from tests.support.issuer import issuing_beside
 from tests.support.members import start
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.rolling import upgrade
 
 RELEASE = next(commit for commit, version in releases.VERSIONS.items() if version == "0.5.0")
 

@@ -10,27 +10,10 @@ from tests.end_to_end import balancers
 from tests.end_to_end.traffic import Traffic, sha256
 from tests.hexhub.packages import package
 from tests.support.members import start
-from tests.support.node import ROOT
-from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_upgrade import check
+from tests.upgrade.rolling import upgrade, wait_for_migration
+from tests.upgrade.saved_stores import check
 from tests.upgrade.write import fill
-
-
-def upgrade(node, members):
-    assert node.stop() == 0
-    node.root = ROOT
-    node.start()
-    members.wait_until_healthy()
-
-
-def wait_for_migration(members):
-    until(
-        lambda: all(
-            node.operator("GET", "/cluster")["schema"] == schema.number for node in members
-        ),
-        "the data is migrated",
-    )
 
 
 def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):

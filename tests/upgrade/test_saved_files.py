@@ -16,7 +16,7 @@ from tests.support.git import git
 from tests.support.locks import mix_lock
 from tests.support.node import ROOT, RunningNode, run
 from tests.upgrade import releases
-from tests.upgrade.test_upgrade import unpack
+from tests.upgrade.saved_stores import unpack
 from tests.upgrade.write import PASSPHRASE
 from tests.upgrade.write_saved_files import (
     BEFORE_0_4,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 from datetime import datetime
 from pathlib import Path
@@ -15,39 +14,18 @@ from click.testing import CliRunner
 from hexhub.cli import hexhub
 from hexhub.clock import utc_now
 from hexhub.schema import schema
-from tests.hexhub.packages import docs, package
+from tests.hexhub.packages import package
 from tests.support.members import Members, start
 from tests.support.node import ROOT, RunningNode, run
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.raised import raise_numbers
+from tests.upgrade.saved_stores import FORMATS, check, read_files, unpack
 from tests.upgrade.write import ACKNOWLEDGED, HERE, MOVED_VERSIONS, PASSPHRASE, SECRET, fill
 
-FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in HERE.glob("fingerprint-*"))
 WITH_UNFINISHED_MOVE = [
     name for name in FORMATS if releases.SCHEMAS.get(name.partition("-")[2], 1) >= 4
 ]
-
-
-def unpack(archive: Path, folder: Path) -> None:
-    """By the program: early releases of Python 3.11 know no filter, later ones want one."""
-    folder.mkdir()
-    subprocess.run(["tar", "-xf", archive, "-C", folder], check=True)
-
-
-def check(node: RunningNode) -> None:
-    """Everything that `fill` wrote is there, and more can be written."""
-    for version in ("1.0.0", "1.1.0"):
-        path = f"/tarballs/decimal-{version}.tar"
-        assert node.request("GET", path).body == package("decimal", version)
-    assert node.request("GET", "/docs/decimal-1.0.0.tar.gz").body == docs()
-    key = node.create_key("mara", "api", name="after")
-    reader = node.create_key("mara", "repositories", name="reader")
-    inner = node.request("GET", "/repos/acme/tarballs/inner-1.0.0.tar", key=reader)
-    assert inner.body == package("inner")
-    body = package("decimal", "1.2.0")
-    assert node.request("POST", "/api/publish", key=key, body=body).status == 201
-    assert node.request("GET", "/health").status == 200
 
 
 def check_controls(node: RunningNode) -> None:
@@ -183,11 +161,6 @@ def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_pa
     assert value["members"] == ["hex_hub1"]
     assert ("no migration is needed" in message.output) is not value["changes"]
     assert {path: path.read_bytes() for path in read_files(tmp_path)} == before
-
-
-def read_files(folder: Path) -> list[Path]:
-    """All but LMDB's table of readers and the lock, which hold no data."""
-    return [path for path in folder.rglob("*") if path.is_file() and "lock" not in path.name]
 
 
 def test_indexes_change_only_with_the_schema_number() -> None:

@@ -9,8 +9,8 @@ from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade
-from tests.upgrade.test_upgrade import FORMATS, unpack
+from tests.upgrade.rolling import upgrade
+from tests.upgrade.saved_stores import FORMATS, unpack
 from tests.upgrade.write import HERE, SECRET
 
 MIGRATED = f"the data is at schema {schema.number}, and no migration is pending"

@@ -7,7 +7,7 @@ import pytest
 from tests.support.members import MemberNode, start
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, wait_for_migration
 from tests.upgrade.write import fill
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}

@@ -11,8 +11,8 @@ from hexhub import __version__
 from tests.support.members import start
 from tests.support.node import ROOT
 from tests.upgrade import releases
-from tests.upgrade.test_rolling_upgrade import wait_for_migration
-from tests.upgrade.test_upgrade import check
+from tests.upgrade.rolling import wait_for_migration
+from tests.upgrade.saved_stores import check
 from tests.upgrade.write import fill
 
 PAGE = (ROOT / "docs/operations/upgrade.md").read_text()

@@ -18,8 +18,8 @@ from cluster import Node
 from cluster.consensus.raft import EXIT_FATAL
 from cluster.storage import state_machine
 from tests.cluster.conftest import OpenNode
+from tests.cluster.proposal_link import Link
 from tests.cluster.tables import Counter, Note, increment
-from tests.cluster.test_store import Link
 
 ROOT = Path(__file__).parents[3]
 

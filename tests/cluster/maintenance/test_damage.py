@@ -20,22 +20,10 @@ from cluster.storage import file_check
 from cluster.storage.environment import Environment
 from cluster.storage.state import CHECKSUM
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
+from tests.cluster.maintenance.sample_rows import ROW, assert_intact, fill
 from tests.cluster.members import get
 from tests.cluster.tables import Counter, Note, increment, put
 from tests.support.polling import eventually
-
-ROW = b"row-0100-text"
-
-
-def fill(tx, count=200, size=100):
-    for at in range(count):
-        tx.put(Note(shelf="s", title=f"{at:04}", text=f"row-{at:04}-text".ljust(size)))
-
-
-def assert_intact(node):
-    with node.store.view() as view:
-        texts = [note.text.strip() for note in view.scan(Note, "s")]
-    assert texts == [f"row-{at:04}-text" for at in range(200)]
 
 
 @pytest.fixture

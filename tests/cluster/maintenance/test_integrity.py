@@ -10,7 +10,7 @@ from cluster.maintenance.integrity import Comparison
 from cluster.storage import file_check
 from cluster.storage.environment import CheckInterrupted
 from tests.cluster.damage import change_value, state_file, zero_pages
-from tests.cluster.maintenance.test_damage import ROW, fill
+from tests.cluster.maintenance.sample_rows import ROW, fill
 from tests.cluster.tables import Note, increment, put
 from tests.support.polling import eventually
 

@@ -7,7 +7,7 @@ import pytest
 
 from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from tests.cluster.members import FakeDiscovery, Members, peers_of
-from tests.cluster.membership.test_identity import names, put, restart, short_waits as short_waits
+from tests.cluster.membership.restarts import names, put, restart, short_waits as short_waits
 from tests.ports import free_port
 from tests.support.polling import eventually
 

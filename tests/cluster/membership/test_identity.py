@@ -15,30 +15,11 @@ from cluster.membership.connection_manager import ADDRESSES, AddressBook, Connec
 from cluster.membership.membership import SERVICE as MEMBERS
 from cluster.transport.raft_connections import RaftConnection
 from cluster.transport.streams import RAFT
-from tests.cluster.members import FakeDiscovery, Members, peers_of, written
+from tests.cluster.members import FakeDiscovery, Members, peers_of
+from tests.cluster.membership.restarts import names, put, restart, short_waits as short_waits
 from tests.cluster.tables import Counter
 from tests.ports import free_port
 from tests.support.polling import eventually
-
-
-@pytest.fixture(autouse=True)
-def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.node.maintenance_loop.LOST_SECONDS", 0.3)
-    monkeypatch.setattr("cluster.node.maintenance_loop.WATCH_SECONDS", 0.05)
-
-
-async def put(node: Node, *names: str) -> None:
-    for name in names:
-        await written(node, lambda tx, name=name: tx.put(Counter(name=name, value=1)))
-
-
-def names(node: Node) -> set[str]:
-    with node.store.view() as view:
-        return {row.name for row in view.scan(Counter)}
-
-
-async def restart(members: Members, name: str, **more: Any) -> Node:
-    return await members.reopen(name, bind=members.nodes[name].address, **more)
 
 
 async def save(members: Members, *saved: str) -> None:

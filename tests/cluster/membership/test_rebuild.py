@@ -7,7 +7,7 @@ import pytest
 
 from cluster import Damaged, NotJoined
 from tests.cluster.damage import change_value, state_file, zero_pages
-from tests.cluster.maintenance.test_damage import ROW, assert_intact, fill
+from tests.cluster.maintenance.sample_rows import ROW, assert_intact, fill
 from tests.cluster.tables import increment
 from tests.support.polling import eventually
 

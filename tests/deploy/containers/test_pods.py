@@ -10,9 +10,9 @@ import pytest
 
 from hexhub import __version__
 from tests.deploy import manual
+from tests.deploy.backup_values import BACKUPS
 from tests.deploy.containers import machine
 from tests.deploy.containers.client import CREATE_KEY, Client
-from tests.deploy.test_kubernetes_page import BACKUPS
 from tests.support.node import ROOT
 from tests.support.polling import until
 from tests.upgrade.releases import PREVIOUS_VERSION

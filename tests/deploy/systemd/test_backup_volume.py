@@ -3,8 +3,8 @@
 import pytest
 
 from tests.deploy.manual import blocks
-from tests.deploy.systemd.test_pages import PRODUCTION, image as image, machines as machines
-from tests.end_to_end.test_production_pages import shared as shared
+from tests.deploy.systemd.installation import PRODUCTION, image as image, machines as machines
+from tests.end_to_end.production_install import shared as shared
 from tests.support.polling import until
 
 pytestmark = pytest.mark.long

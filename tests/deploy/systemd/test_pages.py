@@ -9,12 +9,11 @@ import sys
 import pytest
 
 from tests.deploy.manual import blocks
-from tests.deploy.systemd import machines as virtual
 from tests.deploy.systemd.client import Client
-from tests.end_to_end.test_backup import archive_blocks
-from tests.end_to_end.test_expansion_page import CHECK, EXPAND, JOIN, inline_command, private
-from tests.end_to_end.test_production_pages import (
-    NO_UPSTREAM,
+from tests.deploy.systemd.installation import PRODUCTION, image as image, machines as machines
+from tests.end_to_end.backup_page import archive_blocks
+from tests.end_to_end.expansion_page import CHECK, EXPAND, JOIN, inline_command, private
+from tests.end_to_end.production_install import (
     collect_packages,
     installation,
     section,
@@ -27,13 +26,6 @@ pytestmark = pytest.mark.long
 
 PROGRAM = installation()[0].partition("/opt/hexhub/bin/hexhub")[0]
 """The installation commands up to and including `pip install`."""
-PRODUCTION = NO_UPSTREAM + private("".join(installation()))
-
-
-@pytest.fixture(scope="module")
-def image():
-    with virtual.image() as root:
-        yield root
 
 
 @pytest.fixture(scope="module")
@@ -47,12 +39,6 @@ def ring_page(shared, tmp_path_factory):
     collect_packages(folder)
     page = (source / "docs/operations/cluster.md").read_text()
     return page.partition("## Expand the production setup")[2].partition("\n## ")[0]
-
-
-@pytest.fixture
-def machines(image, shared):
-    with virtual.three_machines(image, shared) as booted:
-        yield booted
 
 
 def assert_one_hub(machines, client):

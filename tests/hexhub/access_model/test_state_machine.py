@@ -52,7 +52,7 @@ from tests.hexhub.access_model.model import (
 )
 from tests.hexhub.grants import code, second_factor
 from tests.hexhub.orphans import orphans
-from tests.hexhub.sites.api.test_trusted_publishing import Job
+from tests.hexhub.sites.api.ci_jobs import Job
 from tests.support.issuer import issuing
 
 ROLES = {"ann": "admin", "bob": "admin", "cyd": "write", "dee": None}

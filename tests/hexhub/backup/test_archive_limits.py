@@ -11,7 +11,7 @@ from hexhub.backup import catalog
 from hexhub.backup.folder import BackupFolder
 from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.domain.operations import backups
-from tests.hexhub.backup.test_ownership import SECRET, printed_json
+from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.packages import package

@@ -25,36 +25,12 @@ from hexhub.domain.operations import backups
 from hexhub.errors import CannotStart, HubError, StateConflict
 from hexhub.node import app, components
 from tests.hexhub import hubs
+from tests.hexhub.backup.archives import PASSPHRASE, backup, restore_backup
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import package
 from tests.support import node
 
-PASSPHRASE = "correct horse battery"
 NEW_SECRET = "n" * 64
-
-
-async def backup(hub: TestHub, path: Path, **options: object) -> Path:
-    given = {"passphrase": PASSPHRASE, **options}
-    await write.to_file(path, write.stream(hub.hub.backup_source(), **given))  # type: ignore[arg-type]
-    return path
-
-
-async def restore_backup(path: Path, folder: Path, *, root: bytes | None = None) -> bytes:
-    """Restore a backup into a folder's data directory; the root secret of the new hub."""
-    header, wrapped = read.read_header(path)
-    old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
-    assert old is not None
-    loaded = config.load({"DATA_DIR": str(folder / "data")}, checkout=folder)
-    loaded.data_dir.mkdir(parents=True, exist_ok=True)
-    storage = await components.open_storage(loaded)
-    try:
-        target = restore.Target(
-            data_dir=loaded.data_dir, node="hex_hub1", storage=storage, root=root or old
-        )
-        await restore.restore(restore.FileBackup(path), old, target, lambda size: None)
-    finally:
-        await storage.close()
-    return root or old
 
 
 @pytest.fixture

@@ -14,86 +14,23 @@ import pytest
 from cluster import View
 from hexhub.backup import InvalidBackup, reencryption
 from hexhub.backup.incremental import manifest, upload
-from hexhub.backup.incremental.bucket import BackupBucket, connect
+from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.ownership import NotOwner
-from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
-from hexhub.storage import ownership, s3, s3_client
+from hexhub.storage import ownership, s3
+from tests.hexhub.backup.incremental_site import site as site
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
-from tests.hexhub.storage import buckets
 from tests.hexhub.storage.conftest import s3_server as s3_server
 from tests.hexhub.storage.maintenance import doctor, path_of, plant, publish, run_task
-from tests.hexhub.storage.test_s3 import settings as storage_settings
-
-PASSPHRASE = "correct horse battery"
+from tests.hexhub.storage.s3_settings import settings as storage_settings
 
 
 def checksum(body):
     return hashlib.sha256(body).digest()
-
-
-class Site:
-    """A hub with one release, its backup bucket, and a machine without a node."""
-
-    def __init__(self, node, bucket, faults, settings, folder):
-        self.node, self.bucket, self.faults = node, bucket, faults
-        self.settings, self.folder = settings, folder
-        self.hub, self.schedule = node.hub.hub, node.hub.hub.backups
-        self.passphrase = folder / "passphrase"
-        self.passphrase.write_text(PASSPHRASE)
-
-    async def back_up(self, **later):
-        self.node.hub.clock.ahead += timedelta(**later or {"minutes": 5})
-        self.faults.seen.clear()
-        return await self.schedule.run(self.hub.backup_source())
-
-    async def offline(self, command, *arguments, **environ):
-        if command != "list":
-            arguments += ("--passphrase-file", str(self.passphrase))
-        environ |= self.settings | {"DATA_DIR": str(self.folder / "new/data")}
-        words = ("backup", command, self.schedule.location, *arguments)
-        return await asyncio.to_thread(run, *words, environ=environ)
-
-    async def keys(self):
-        return {item["Key"] async for item in self.bucket._list("")}
-
-    async def names(self):
-        return [entry.name for entry in await self.bucket.entries()]
-
-    async def delete_releases(self):
-        await self.hub.store.transact(lambda tx: [tx.delete(row) for row in tx.scan(Release)])
-
-    async def take_lease(self, **later):
-        cluster, now = self.hub.node.status().cluster, self.hub.now() + timedelta(**later)
-        await self.hub.store.transact(backups.acquire_lease, "token", cluster, "hub2", now)
-
-
-@pytest.fixture
-async def site(s3_server, tmp_path, monkeypatch):
-    monkeypatch.setattr(s3_client, "TRIES", 1)
-    monkeypatch.setattr("hexhub.backup.secret.COST", 16)
-    monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_backups)
-    direct = await buckets.make_bucket(s3_server, prefix="hub")
-    async with buckets.faulty(s3_server) as (endpoint, faults), connect(direct) as bucket:
-        settings = {
-            "HEXHUB_BACKUP_DIR": f"s3://{direct.name}/hub",
-            "HEXHUB_BACKUP_EVERY": "5m",
-            "HEXHUB_BACKUP_KEEP": "1",
-            "HEXHUB_BACKUP_PASSPHRASE": PASSPHRASE,
-            "HEXHUB_BACKUP_S3_ENDPOINT": endpoint,
-            "HEXHUB_BACKUP_S3_ACCESS_KEY_ID": direct.access_key_id,
-            "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": direct.secret_access_key,
-        }
-        async with operated(tmp_path / "old", **settings) as node:
-            site = Site(node, bucket, faults, settings, tmp_path)
-            for module in ("maintenance.backup_locations", "diagnostics.checks_backups"):
-                monkeypatch.setattr(f"hexhub.cli.{module}.now", site.hub.now)
-            site.acorn = await publish(node.hub, "acorn")
-            yield site
 
 
 async def test_a_run_uploads_only_changes_and_the_manifest_last(site, monkeypatch):

@@ -6,7 +6,7 @@ import pytest
 from cluster import Damaged
 from cluster.storage import file_check
 from hexhub.backup.incremental import manifest
-from tests.hexhub.backup.test_incremental import site as site
+from tests.hexhub.backup.incremental_site import site as site
 from tests.hexhub.storage.conftest import s3_server as s3_server
 
 

@@ -22,6 +22,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.storage import ledger
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.ownership import EMPTY_PREDECESSOR
+from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage.maintenance import (
     backdate,
@@ -33,13 +34,6 @@ from tests.hexhub.storage.maintenance import (
     storage_checks_only as storage_checks_only,
 )
 from tests.support.clock import ManualClock
-
-SECRET = "0123456789abcdef" * 4
-
-
-def printed_json(output):
-    """The in-process hub logs to the same stream."""
-    return json.loads(output.out[output.out.index("{") :])
 
 
 class Site:

@@ -6,7 +6,6 @@ import asyncio
 import itertools
 import json
 import random
-import re
 import tarfile
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
@@ -23,6 +22,7 @@ from hexhub.errors import Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
 from tests.hexhub import faults, hubs
+from tests.hexhub.cli.checked_commands import succeed
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import Requirement, docs, package
@@ -86,13 +86,6 @@ async def world(tmp_path, upstream_keys):
         between = await stack.enter_async_context(faults.fault_proxy(upstream.url))
         settings = mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"}
         yield World(tmp_path, stack, upstream, await upstream.user("author"), between, settings)
-
-
-async def succeed(node, *arguments):
-    done = await node("mirror", *arguments, "--json")
-    assert done.code == 0, done
-    # The hubs run in this process, so their log lines are captured too.
-    return json.loads(re.sub(r"(?m)^\d{4}-.*$", "", done.out))
 
 
 def statuses(report):

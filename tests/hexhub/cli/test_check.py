@@ -13,7 +13,7 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.advisories import osv
 from tests.hexhub.cli.commands import Node, Output, operated
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 

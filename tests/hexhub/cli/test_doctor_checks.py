@@ -19,11 +19,12 @@ from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_local, checks_network
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Options
-from hexhub.config import Config, load
+from hexhub.config import Config
 from hexhub.formats.crypto import signing_key
 from hexhub.storage import s3_client
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.cli.doctor_settings import settings
 from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
@@ -32,10 +33,6 @@ from tests.hexhub.storage.peer_nodes import storage_nodes
 from tests.ports import free_ports
 
 FINGERPRINT = signing_key.fingerprint(signing_key.load_private_key(SIGNING_KEY.read_bytes()))
-
-
-def settings(folder: Path, **environ: str) -> Config:
-    return load({"UPSTREAM_ENABLED": "false"} | environ, checkout=folder)
 
 
 class StubOptions(Options):

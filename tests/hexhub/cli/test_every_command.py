@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 
 import click
 import pytest
@@ -14,6 +14,7 @@ from click.shell_completion import ShellComplete, get_completion_class
 
 from hexhub.cli import hexhub
 from hexhub.cli.documentation.manual import render_man_page
+from tests.hexhub.cli.command_tree import ALL
 from tests.hexhub.cli.commands import Node, operated, run
 
 OTHER_FORMATS = {
@@ -33,18 +34,6 @@ OTHER_FORMATS = {
 }
 LOOKING = {"list", "status", "show", "stats", "check", "version", "routes", "public-key", "doctor"}
 """Last words of commands that change nothing."""
-
-
-def leaves(command: click.Command, words: tuple[str, ...]) -> Iterator[tuple[str, click.Command]]:
-    if isinstance(command, click.Group):
-        for word in command.commands:
-            yield from leaves(command.commands[word], (*words, word))
-        if not command.invoke_without_command:
-            return
-    yield " ".join(words), command
-
-
-ALL = dict(leaves(hexhub, ()))
 
 
 def takes_json(command: click.Command) -> bool:

@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 
 from tests.hexhub.cli.commands import Node, operated
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 

@@ -9,88 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.formats.network import webhooks_signature
 from hexhub.schema import AuditRecord
 from tests.hexhub.cli.commands import Node, operated
+from tests.hexhub.cli.config_files import CHAT, KEY, WHOLE, write_config
 from tests.hexhub.packages import package
 
 PEOPLE = ("mara", "tomas", "yes")
-WHOLE = """\
-organizations:
-  acme:
-    members:
-      mara: admin
-      'yes': write
-    seats: 20
-    quota:
-      bytes: 10737418240
-      packages: 100
-    rules:
-    - deny left_pad < 1.4.0
-    policies:
-      strict:
-        description: What may be used at Acme
-        repositories:
-        - repository: hexpm
-          cooldown: 7d
-          overrides:
-          - action: allow
-            package: acorn
-            requirement: ~> 1.0
-    publishers:
-      core:
-      - claims:
-          repository: acme/core
-        workflow: publish.yml
-        environment: release
-    publishing:
-      secret_scan: block
-      approvals: 1
-    retention:
-      keep: 5
-      keep_days: 90
-      only: all
-    hooks:
-      chat:
-        url:
-          env: CHAT_HOOK
-        events:
-        - release.*
-      ci:
-        url: https://ci.example.org/hex
-        secret:
-          file: ci.secret
-issuers:
-  gitlab:
-    url: https://gitlab.example.com
-    kind: gitlab
-groups:
-  developers:
-  - admin
-  - acme:write
-rules:
-- advisory high
-- allow jason ~> 1.0
-- cooldown 7d
-hooks:
-  operators:
-    url:
-      env: CHAT_HOOK
-    format: json
-    active: false
-reserved_names:
-- acme_*
-notice:
-  text: Maintenance on Sunday
-"""
 TYPED = (
     "\ufefforganizations:\r\n\tacme:\r\n\t\tmembers: {mara: admin, yes: write}\r\n"
     "\t\tquota: {bytes: 10G}\r\nrules: cooldown 7d\r\n"
 )
-
-
-CHAT = "https://hooks.slack.com/services/T0/B0/abcdef"
-KEY = webhooks_signature.encode_secret(bytes(range(24)))
 
 
 @pytest.fixture(autouse=True)
@@ -104,13 +32,6 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
         for name in PEOPLE:
             await opened.hub.user(name)
         yield opened
-
-
-def write_config(folder: Path, text: str, name: str = "hub.yaml") -> str:
-    path = folder / name
-    path.parent.mkdir(exist_ok=True)
-    path.write_bytes(text.encode())
-    return str(path)
 
 
 async def exported(node: Node) -> str:

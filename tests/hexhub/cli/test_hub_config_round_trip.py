@@ -19,7 +19,7 @@ from hexhub.domain.trusted_publishing import issuers
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.storage import ledger
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.test_hub_config import CHAT, KEY, write_config
+from tests.hexhub.cli.config_files import CHAT, KEY, write_config
 from tests.hexhub.packages import package
 from tests.support.source_registry import PEM
 

@@ -6,7 +6,7 @@ from hexhub.cli import hexhub
 from hexhub.cli.framework.hub_wide import HUB_WIDE
 from hexhub.cli.framework.targets import uses_operator_routes
 from hexhub.local import control_socket
-from tests.hexhub.cli.test_local_node import machine as machine
+from tests.hexhub.cli.local_machine import machine as machine
 
 MEMBER = {"cluster": "one", "state": "active", "quorum": True, "replica": False}
 

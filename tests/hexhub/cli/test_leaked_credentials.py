@@ -17,7 +17,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.grants import authorize_device, bearer, code, exchange, second_factor
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_trusted_publishing import Job
+from tests.hexhub.sites.api.ci_jobs import Job
 from tests.support.issuer import issuing
 from tests.support.polling import eventually
 

@@ -33,7 +33,7 @@ from tests.hexhub.cli.commands import operated
 from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_secret_scan import WITH_SECRET
+from tests.hexhub.sites.api.example_secrets import WITH_SECRET
 from tests.support.node import ROOT
 from tests.support.packages import tarball
 

@@ -35,7 +35,7 @@ from hexhub.tasks import jobs as job_runner
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
-from tests.hexhub.sites.web.admin.test_admin_everywhere import running_member
+from tests.hexhub.sites.web.admin.cluster_members import running_member
 from tests.ports import free_ports
 from tests.support.polling import eventually
 

@@ -14,7 +14,7 @@ from hexhub.errors import Unavailable
 from hexhub.mirror.cache import cache_index
 from hexhub.sites.operator import mirror as mirror_routes
 from tests.hexhub.browser import Browser
-from tests.hexhub.cli.test_typed_names import scene
+from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.orphans import orphans
 
 __all__ = ["scene"]

@@ -16,7 +16,7 @@ from hexhub.cli.server.service_cluster import addresses, existing_data, plan
 from hexhub.cli.server.service_cluster.existing_data import ExistingData
 from hexhub.config import load, systemd
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.test_local_node import machine as machine
+from tests.hexhub.cli.local_machine import machine as machine
 
 LIST = "a@10.0.0.1,b@10.0.0.2"
 SECRET = f"SECRET_KEY_BASE={'s' * 32}\n"

@@ -21,7 +21,7 @@ from hexhub.formats.repository import envelope
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import AuditRecord, Provenance, Release
 from tests.hexhub import hubs, mirrors
-from tests.hexhub.backup.test_backup import backup, restore_backup
+from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.programs import require

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from hexhub.domain.catalog import advisories
-from tests.hexhub.formats.advisories.test_osv import advisory
-from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK
+from tests.hexhub.formats.advisories.osv_records import advisory
+from tests.hexhub.mirror.vendor_locks import MIX_LOCK
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import with_vendor
 from tests.support.locks import mix_lock

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.tasks.test_webhooks_sender import sending
+from tests.hexhub.tasks.webhook_delivery import sending
 from tests.support.receiver import receiver
 
 

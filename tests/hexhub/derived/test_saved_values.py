@@ -18,7 +18,7 @@ from hexhub.repositories.chunks import Chunk, Chunks
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.search.catalogue import PackageCatalog
 from tests.hexhub import hubs
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 

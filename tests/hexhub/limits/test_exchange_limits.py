@@ -8,7 +8,7 @@ from hexhub.formats.configuration import rate_limits
 from tests.hexhub import hubs
 from tests.hexhub.grants import MIX
 from tests.hexhub.hubs import Person
-from tests.hexhub.sites.api.test_trusted_publishing import ci as ci
+from tests.hexhub.sites.api.ci_jobs import ci as ci
 
 NAT = {"X-Forwarded-For": "192.0.2.7"}
 CHECK = "/api/auth?domain=repository&resource=acme"

@@ -15,7 +15,7 @@ from tests.hexhub import hubs
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mail import servers
-from tests.hexhub.mail.test_sender import queue, waiting
+from tests.hexhub.mail.outbox import queue, waiting
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from hexhub.domain.lifecycle import accounts, removals
 from hexhub.schema import Mail
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.mail.outbox import queue, waiting
 from tests.hexhub.mail.servers import Mailbox, mail_server
 from tests.support.packages import tarball
 
@@ -32,16 +33,6 @@ async def hub(tmp_path: Path, mailbox: Mailbox) -> AsyncIterator[TestHub]:
     """A hub that sends its mails to the mailbox."""
     async with hubs.running(tmp_path, smtp_url=f"smtp://127.0.0.1:{mailbox.port}") as running:
         yield running
-
-
-async def queue(hub: TestHub, to: str, template: str = "email_added", **values: str) -> None:
-    values = {"address": "mara@new.example"} | values
-    await hub.hub.store.transact(mail_queue.queue, to, template, values, hub.hub.now())
-
-
-def waiting(hub: TestHub) -> list[Mail]:
-    with hub.hub.store.view() as view:
-        return [mail for mail in view.scan(Mail) if mail.due is not None]
 
 
 async def test_a_publish_emails_the_owners_in_text_and_html(hub: TestHub, mailbox: Mailbox) -> None:

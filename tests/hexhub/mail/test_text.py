@@ -6,35 +6,7 @@ import pytest
 from hypothesis import given, strategies as st
 
 from hexhub.mail import text
-
-VALUES = dict.fromkeys(
-    (
-        "address",
-        "count",
-        "path",
-        "releases",
-        "repository",
-        "advisory",
-        "day",
-        "found",
-        "link",
-        "name",
-        "organization",
-        "owner",
-        "package",
-        "provider",
-        "publisher",
-        "reason",
-        "summary",
-        "until",
-        "username",
-        "version",
-        "versions",
-        "who",
-        "why",
-    ),
-    "acorn",
-)
+from tests.hexhub.mail.template_values import VALUES
 
 
 @pytest.mark.parametrize("template", text.template_names())

@@ -18,10 +18,10 @@ from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.client.hub_detection import MISSES_MAX
 from hexhub.mirror.signatures import verification
 from hexhub.sites import repo, repo_mirror
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
-from tests.hexhub.mirror.releases.test_release_states import MANUAL
+from tests.hexhub.mirror.releases.release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY

@@ -11,19 +11,15 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import CLASH
 from hexhub.formats.repository import registry as wire
+from tests.hexhub.mirror.reservations import reserve_name
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import Requirement, package
-from tests.hexhub.repositories.test_merged import read
+from tests.hexhub.repositories.merged_registry import read
 
 
 async def _allow(pair: Pair, repository: str, name: str, wins: str = "own") -> None:
     hub = pair.hub.hub
     await hub.store.transact(upstream_names.allow, OPERATOR, repository, name, wins, hub.now())
-
-
-async def reserve_name(pair: Pair, pattern: str) -> None:
-    hub = pair.hub.hub
-    await hub.store.transact(upstream_names.reserve, OPERATOR, pattern, hub.now())
 
 
 def _upstream_requests(pair: Pair, name: str) -> list[str]:

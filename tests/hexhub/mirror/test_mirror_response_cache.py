@@ -9,10 +9,10 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
-from tests.hexhub.mirror.test_confusion import reserve_name as reserve
+from tests.hexhub.mirror.reservations import reserve_name as reserve
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import package
-from tests.hexhub.repositories.test_rules import rule
+from tests.hexhub.repositories.mirror_rules import rule
 
 PATHS = [
     "/packages/pine",

@@ -17,17 +17,12 @@ from hexhub.formats.repository import registry as wire
 from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
+from tests.hexhub.mirror.vendor_locks import CHECKSUM, MIX_LOCK, REBAR_LOCK
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, with_vendor
 from tests.support.polling import eventually
 
 BASES = ("/upstreams/oban", "/repos/oban", "/repo/repos/oban")
-CHECKSUM = hashlib.sha256(PRO).hexdigest()
-MIX_LOCK = f'%{{"oban_pro": {{:hex, :oban_pro, "1.0.0", "", [:mix], [], "oban", "{CHECKSUM}"}}}}'
-REBAR_LOCK = (
-    '{"1.2.0",[{<<"oban_pro">>,{pkg,<<"oban_pro">>,<<"1.0.0">>},0}]}.\n'
-    f'[{{pkg_hash_ext,[{{<<"oban_pro">>,<<"{CHECKSUM}">>}}]}}].\n'
-)
 CURL = {"User-Agent": "curl/8.0"}
 HEX_CLIENT = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
 

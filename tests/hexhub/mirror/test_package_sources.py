@@ -18,9 +18,9 @@ from hexhub.mirror.operations import cache_export, prefetch
 from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
-from tests.hexhub.repositories.test_merged import read
-from tests.hexhub.sites.api.test_approvals import admin, approver, require_approvals
-from tests.hexhub.sites.mcp.test_read_docs import call_tool
+from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.sites.api.approvers import admin, approver, require_approvals
+from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.locks import mix_lock
 
 MANUAL = Path(__file__).parents[3] / "docs/mirror.md"

@@ -21,8 +21,8 @@ from hexhub.schema import CachedFile, CachedFileUse
 from hexhub.sites.shared.configuration import upstreams
 from hexhub.sites.web.admin import mirror_cache
 from tests.hexhub import faults, hubs
+from tests.hexhub.cli.checked_commands import succeed
 from tests.hexhub.cli.commands import Node, operated
-from tests.hexhub.cli.test_air_gap import succeed
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import (

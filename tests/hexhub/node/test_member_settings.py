@@ -17,7 +17,7 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.node.unequal_members import configure, load, three_members
 from tests.hexhub.packages import package
-from tests.hexhub.sites.web.sign_in.test_sso import visit
+from tests.hexhub.sites.web.sign_in.sso_flow import visit
 from tests.hexhub.storage.maintenance import metric, run_task
 from tests.support import provider as providers
 from tests.support.polling import eventually

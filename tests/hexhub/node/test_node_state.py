@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from hexhub import config
 from hexhub.derived.node_state import Evidence
 from hexhub.http import inactive_node
 from hexhub.node import app, background_tasks
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.storage import owner_queries
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.node.node_settings import settings_of
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import (
     doctor,
@@ -21,7 +21,7 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
-from tests.hexhub.storage.test_ownership import SECRET, assert_collects, back_up, offline
+from tests.hexhub.storage.ownership_checks import SECRET, assert_collects, back_up, offline
 from tests.support import hex_upstream
 from tests.support.node import ROOT
 
@@ -35,10 +35,6 @@ OUTGOING = {
     "mirror_signatures",
     "project_checks",
 }
-
-
-def settings_of(hub):
-    return config.load({"UPSTREAM_ENABLED": "false"}, checkout=hub.folder)
 
 
 def allowed_tasks(hub):

@@ -8,7 +8,7 @@ import pytest
 from hexhub.domain.sso import rechecks
 from hexhub.node import background_tasks
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.node.test_node_state import settings_of
+from tests.hexhub.node.node_settings import settings_of
 from tests.hexhub.storage.maintenance import metric, publish, run_task
 
 OUTBOUND = {"email", "webhooks", "sso_rechecks"}

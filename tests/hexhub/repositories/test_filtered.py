@@ -16,23 +16,9 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.registry import names, registry_package, versions
+from tests.hexhub.repositories.organization_rules import rule
 
 BASES = ["", "/repo"]
-
-
-async def rule(
-    hub: TestHub,
-    kind: str,
-    pattern: str = "*",
-    requirement: str | None = None,
-    value: str | None = None,
-    repository: str = "acme",
-) -> None:
-    """Switch a rule on."""
-    new_rule = release_rules.build_rule(
-        kind, pattern, requirement, value, hub.hub.now(), repository
-    )
-    await hub.hub.store.transact(release_rules.add, OPERATOR, new_rule)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.repositories import hosted, signing
 from tests.hexhub.packages import package
-from tests.hexhub.repositories.test_filtered import rule
+from tests.hexhub.repositories.organization_rules import rule
 
 
 @pytest.mark.parametrize("path", ["packages/core", "versions"])

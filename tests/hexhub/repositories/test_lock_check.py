@@ -6,8 +6,8 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

@@ -10,15 +10,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 from hexhub.formats.repository import registry as wire
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
-
-
-async def read(pair: Pair, path: str) -> bytes:
-    """The payload of a resource, which must be signed by the mirroring hub."""
-    key = load_pem_public_key((await pair.get("/public_key")).body)
-    assert isinstance(key, RSAPublicKey)
-    response = await pair.get(path)
-    assert response.status == 200, response.body
-    return wire.unseal(response.body, key, size_max=1_000_000)
+from tests.hexhub.repositories.merged_registry import read
 
 
 async def test_names_and_versions_are_the_union_under_our_signature(pair: Pair) -> None:

@@ -13,25 +13,13 @@ from hexhub.errors import Unreachable
 from hexhub.formats.advisories import osv
 from hexhub.formats.repository import registry as wire
 from hexhub.sites.shared.configuration import rule_verdicts
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
-from tests.hexhub.repositories.test_merged import read
+from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.repositories.mirror_rules import rule
 
 FACES = ["", "/repo"]
-
-
-async def rule(
-    pair: Pair,
-    kind: str,
-    pattern: str = "*",
-    requirement: str | None = None,
-    value: str | None = None,
-) -> None:
-    """Switch a rule on."""
-    hub = pair.hub.hub
-    new_rule = release_rules.build_rule(kind, pattern, requirement, value, hub.now())
-    await hub.store.transact(release_rules.add, OPERATOR, new_rule)
 
 
 @pytest.mark.parametrize("base", FACES)

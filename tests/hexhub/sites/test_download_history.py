@@ -16,8 +16,8 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.grants import authorize_device, bearer, exchange
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_derived_credentials import add_publisher
-from tests.hexhub.sites.api.test_trusted_publishing import ci, operate
+from tests.hexhub.sites.api.ci_jobs import ci, operate
+from tests.hexhub.sites.api.trusted_publishers import add_publisher
 from tests.support.polling import eventually
 
 __all__ = ["ci"]

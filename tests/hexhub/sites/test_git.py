@@ -22,21 +22,26 @@ from hexhub.domain.projects import release_usage
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.formats.git import git_objects
-from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX, packet
+from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX
 from hexhub.repositories import git_remotes
 from hexhub.schema import Downloads, Release
 from hexhub.tasks import usage_counters
 from hexhub.tasks.removed_objects import Eraser
-from tests.hexhub.formats.git.test_git import FILES, RESERVED, ids
+from tests.hexhub.formats.git.example_trees import FILES, RESERVED
 from tests.hexhub.packages import Requirement, package
+from tests.hexhub.sites.git_remotes import (
+    NEW,
+    OLD,
+    PROJECT,
+    REFS,
+    REMOTE,
+    UPLOAD,
+    commit,
+    manifest,
+    want,
+)
 from tests.support.git import git as run_git
 from tests.support.packages import tarball
-
-REMOTE = "/git/acme/core.git"
-REFS = f"{REMOTE}/info/refs?service=git-upload-pack"
-UPLOAD = f"{REMOTE}/git-upload-pack"
-PROJECT = "/api/orgs/acme/projects/shop"
-OLD, NEW = package("core", "1.0.0", "old"), package("core", "1.1.0", "new")
 
 
 @pytest.fixture(autouse=True)
@@ -55,14 +60,6 @@ def git(tmp_path, mara):
 async def publish(user, archive, repository="acme"):
     response = await user.publish(archive, repository=repository)
     assert response.status in (200, 201), response.body
-
-
-def commit(archive):
-    return ids(archive)[1]
-
-
-def want(*wanted):
-    return b"".join(packet(f"want {id}\n".encode()) for id in wanted) + b"0000" + packet(b"done\n")
 
 
 async def operate(hub, function, *arguments):
@@ -344,11 +341,6 @@ async def test_a_fetch_protects_the_pre_releases_that_a_project_may_pin(hub, mar
     await mara.post(UPLOAD, data=want(commit(NEW), commit(builds[0])))
     await hub.hub.counters.flush()
     assert in_use(hub) == {"1.1.0", "2.0.0-dev.1"}
-
-
-def manifest(url, id, version="1.1.0"):
-    entry = f'name = "core", version = "{version}", source = "git", repo = "{url}{REMOTE}"'
-    return f'packages = [{{ {entry}, commit = "{id}" }}]\n'.encode()
 
 
 @pytest.mark.parametrize("kind", ["manifest.toml", "mix.lock"])

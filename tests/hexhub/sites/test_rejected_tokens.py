@@ -6,7 +6,7 @@ import pytest
 
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_offline_tokens import exchange
+from tests.hexhub.sites.api.key_exchange import exchange
 
 CURRENT = "hex_core/0.21.1 hex/2.6.0 (elixir/1.20.4) (OTP/29) (erts/17.0)"
 OLDER = (

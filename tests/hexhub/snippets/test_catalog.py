@@ -13,25 +13,19 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.snippets import CATALOG, Target, Vendor, render, setup_script
+from hexhub.snippets import CATALOG, Target, render, setup_script
 from tests.hexhub import hubs
+from tests.hexhub.snippets.example_targets import (
+    EVERYTHING,
+    NO_UPSTREAM,
+    PRIVATE,
+    PUBLIC,
+    SECRET,
+    TARGETS,
+)
 from tests.programs import require
 
 ROOT = Path(__file__).resolve().parents[3]
-SECRET = "0123456789abcdef0123456789abcdef"
-PRIVATE = Target("https://hub.example.com", "acme", "SHA256:a+b/c", "A\nB\n", read_key=SECRET)
-PUBLIC = replace(PRIVATE, repository="hexpm")
-CLOSED = replace(PUBLIC, anonymous_read=False)
-NO_UPSTREAM = replace(PRIVATE, has_upstream=False)
-EVERYTHING = replace(
-    PRIVATE,
-    anonymous_read=False,
-    anonymous_mirror=False,
-    has_sources=True,
-    other_organizations=("zeta",),
-    vendors=(Vendor("oban", "acme"), Vendor("globex", "zeta", is_organization=True)),
-)
-TARGETS = (PRIVATE, PUBLIC, CLOSED, NO_UPSTREAM, EVERYTHING)
 
 
 def check(program, *arguments):

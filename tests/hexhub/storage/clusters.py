@@ -20,7 +20,7 @@ from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, quiet_log
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.s3_settings import settings
 from tests.ports import free_ports
 from tests.support.clock import ManualClock
 from tests.support.polling import eventually

@@ -10,7 +10,7 @@ import hexhub
 from hexhub.storage.damage import Damaged
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.spool import Spool
-from tests.hexhub.storage.test_conformance import put
+from tests.hexhub.storage.object_io import put
 
 SOURCE = Path(hexhub.__file__).parent
 

@@ -14,8 +14,8 @@ from hexhub.sites.shared.membership import cluster_changes
 from hexhub.storage.ownership import DeletionRefused
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
-from tests.hexhub.storage.test_conformance import put
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.object_io import put
+from tests.hexhub.storage.s3_settings import settings
 from tests.support.polling import eventually
 
 

@@ -17,6 +17,7 @@ from hexhub.storage.probe import probe
 from hexhub.storage.s3 import PART, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
+from tests.hexhub.storage.object_io import pieces, put, read
 from tests.hexhub.storage.peer_nodes import storage_nodes
 
 KINDS = ("local", "peers", *(pytest.param(k, marks=pytest.mark.release) for k in ("s3", "hybrid")))
@@ -50,23 +51,6 @@ async def storage(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterat
 @pytest.fixture
 def spool(tmp_path: Path) -> Spool:
     return Spool(tmp_path / "spool")
-
-
-async def pieces(body: bytes) -> AsyncIterator[bytes]:
-    for start in range(0, len(body), 100_000):
-        yield body[start : start + 100_000]
-
-
-async def put(storage: Storage, spool: Spool, body: bytes) -> bytes:
-    async with spool.take(pieces(body), 1 << 30, in_memory=256 * 1024) as spooled:
-        await storage.put(spooled)
-    return hashlib.sha256(body).digest()
-
-
-async def read(storage: Storage, checksum: bytes, start: int = 0, end: int | None = None) -> bytes:
-    blob = await storage.open(checksum)
-    end = blob.size if end is None else end
-    return b"".join([chunk async for chunk in blob.chunks(start, end)])
 
 
 BODIES = [b"", b"x", b"a package" * 1000, bytes(range(256)) * 9000]

@@ -10,7 +10,7 @@ from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 from hexhub.tasks import replica_objects
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.test_conformance import put
+from tests.hexhub.storage.object_io import put
 from tests.support.clock import ManualClock
 
 

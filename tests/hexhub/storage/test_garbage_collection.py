@@ -26,7 +26,7 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.s3_settings import settings
 from tests.support.polling import eventually
 from tests.support.source_registry import KEY
 

@@ -25,7 +25,7 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.s3_settings import settings
 from tests.support import members
 from tests.support.clock import ManualClock
 from tests.support.polling import eventually

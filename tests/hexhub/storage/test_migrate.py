@@ -19,8 +19,8 @@ from hexhub.storage.spool import Spool
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.test_conformance import put, read
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.object_io import put, read
+from tests.hexhub.storage.s3_settings import settings
 from tests.support.node import RunningNode
 
 

@@ -1,6 +1,5 @@
 """Only the cluster that owns a bucket or directory deletes objects there."""
 
-import asyncio
 import hashlib
 import shutil
 
@@ -11,7 +10,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.schema import AuditRecord
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.probe import probe
-from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
     backdate,
@@ -23,9 +22,8 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
-from tests.hexhub.storage.test_s3 import settings
-
-SECRET = "0123456789abcdef" * 4
+from tests.hexhub.storage.ownership_checks import SECRET, assert_collects, back_up, offline
+from tests.hexhub.storage.s3_settings import settings
 
 
 @pytest.fixture
@@ -42,22 +40,6 @@ def start(tmp_path, shared):
     return start
 
 
-async def offline(folder, storage, *arguments):
-    environ = {
-        "DATA_DIR": str(folder / "data"),
-        "STORAGE_PATH": str(storage),
-        "SECRET_KEY_BASE": SECRET,
-    }
-    output = await asyncio.to_thread(run, *arguments, environ=environ)
-    assert output.code == 0, output
-
-
-async def back_up(node, path):
-    output = await node("backup", "create", str(path), "--without-secrets")
-    assert output.code == 0, output
-    return str(path)
-
-
 async def assert_deletes_nothing(node, folder, *, empty=False):
     backdate(folder)
     before = set(folder.glob("??/*"))
@@ -72,14 +54,6 @@ async def assert_deletes_nothing(node, folder, *, empty=False):
     assert set(folder.glob("??/*")) == before
     assert ("bad: this hub has no releases" if empty else "note: disabled") in await doctor(node)
     assert await metric(node.hub, "hexhub_storage_gc_enabled") == 0
-
-
-async def assert_collects(node, folder):
-    garbage = plant(folder, b"garbage")
-    backdate(folder)
-    await run_task(node.hub, "storage_sweep")
-    assert not garbage.exists()
-    assert (await node("storage", "verify")).code == 0
 
 
 async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):

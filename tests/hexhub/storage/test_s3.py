@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
 from unittest.mock import Mock
 from urllib.parse import parse_qs, urlsplit
 
@@ -28,7 +27,8 @@ from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.buckets import Faults
-from tests.hexhub.storage.test_conformance import put, read
+from tests.hexhub.storage.object_io import put, read
+from tests.hexhub.storage.s3_settings import settings
 from tests.support.clock import ManualClock
 
 
@@ -347,21 +347,6 @@ async def test_the_cache_is_reloaded_after_a_restart(
 
 
 # --- a hub on a bucket
-
-
-def settings(address: str, bucket: str, kind: str = "s3") -> dict[str, Any]:
-    host, _, port = address.removeprefix("http://").partition(":")
-    return {
-        "storage_type": kind,
-        "s3_bucket": bucket,
-        "s3_bucket_path": "hub",
-        "aws_s3_host": host,
-        "aws_s3_port": port,
-        "aws_s3_scheme": "http",
-        "aws_s3_path_style": "true",
-        "aws_access_key_id": buckets.KEYS["access_key_id"],
-        "aws_secret_access_key": buckets.KEYS["secret_access_key"],
-    }
 
 
 @pytest.mark.parametrize("kind", ["s3", "hybrid"])

@@ -12,7 +12,7 @@ from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import Archived, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.test_conformance import put, read
+from tests.hexhub.storage.object_io import put, read
 from tests.support.clock import ManualClock
 
 

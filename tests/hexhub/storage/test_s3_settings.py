@@ -15,7 +15,7 @@ from hexhub.node import components
 from hexhub.storage.s3 import PART, Bucket, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.test_conformance import put, read
+from tests.hexhub.storage.object_io import put, read
 
 KEYS = {"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "example"}
 

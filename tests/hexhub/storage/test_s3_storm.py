@@ -14,7 +14,7 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.buckets import Faults
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.s3_settings import settings
 
 SEED = 20_260_131
 AT_ONCE = 6

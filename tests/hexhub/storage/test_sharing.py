@@ -12,7 +12,7 @@ from hexhub.sites.shared.membership import cluster_changes, cluster_safety, stor
 from hexhub.storage import disk_reserve, ownership
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
-from tests.hexhub.storage.test_s3 import settings
+from tests.hexhub.storage.s3_settings import settings
 from tests.support.polling import eventually
 
 

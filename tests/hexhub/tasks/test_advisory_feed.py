@@ -19,7 +19,7 @@ from aiohttp.test_utils import RawTestServer
 from hexhub.domain.catalog import advisories
 from hexhub.errors import Malformed
 from hexhub.tasks.advisory_feed import AdvisoryFeed
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import TestHub
 

@@ -13,13 +13,9 @@ from hexhub.http.readers import messages
 from hexhub.metrics import request_stats
 from hexhub.schema import DownloadRecord, LocalValue, MemberSettings
 from hexhub.tasks import download_history as recording, download_history_cleanup
+from tests.hexhub.tasks.download_events import events
 
 DAY_S = 86_400
-
-
-def events(count, name="plug", ip="192.0.2.1"):
-    key = Downloader("user:mara", "key", "1", "ci")
-    return [(key, DownloadedRelease("hexpm", name, f"1.0.{n}", True, ""), ip) for n in range(count)]
 
 
 def day(hub, ago=0):

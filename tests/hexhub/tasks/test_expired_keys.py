@@ -15,7 +15,7 @@ from hexhub.schema import Key, KeyUse, Publisher, UserGroups, schema
 from hexhub.tasks import expired_rows, pending_revocations, sso_group_roles
 from tests.hexhub.busy_accounts import record_sizes, store_copies, stored_key, stored_rows
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, ci, operate
+from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, ci, operate
 
 __all__ = ["ci"]
 

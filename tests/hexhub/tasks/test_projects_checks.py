@@ -17,7 +17,7 @@ from hexhub.mail import text
 from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
 from hexhub.task_runner import BatchFailed
 from hexhub.tasks.projects_checks import ProjectChecks
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

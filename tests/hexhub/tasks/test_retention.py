@@ -9,13 +9,13 @@ import pytest
 
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import mail_queue
-from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import retention
 from hexhub.errors import Invalid
-from hexhub.schema import ExpiredRelease, Release, Removed, Retention
+from hexhub.schema import ExpiredRelease, Release, Removed
 from hexhub.tasks import retention as retention_task
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import Requirement, package
+from tests.hexhub.tasks.retention_policies import rules
 
 BUILDS = ("1.0.0-dev.1", "1.0.0-dev.2", "1.0.0-dev.3", "1.0.0", "1.1.0-dev.1", "1.1.0-dev.2")
 
@@ -29,11 +29,6 @@ async def mara(hub: TestHub) -> Person:
         hub.clock.ahead = timedelta(minutes=number)
         assert (await mara.publish(package("core", version), repository="acme")).status == 201
     return mara
-
-
-async def rules(hub: TestHub, package: str = "", **given: object) -> Retention:
-    row = retention.build_policy("acme", package, given, hub.hub.now())
-    return await hub.hub.store.transact(retention.put, OPERATOR, row, hub.hub.now())
 
 
 async def releases_to_expire(hub: TestHub, **given: object) -> Mapping[str, list[str]]:

@@ -33,7 +33,7 @@ from hexhub.schema import (
 from hexhub.tasks import retention as retention_task
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
-from tests.hexhub.tasks.test_retention import rules
+from tests.hexhub.tasks.retention_policies import rules
 
 PASSWORD = "a good password"
 RETIRED = Retirement(reason="security")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 
 import pytest
@@ -17,24 +16,11 @@ from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.formats.crypto import sealed
 from hexhub.schema import Delivery, Hook, Mail
 from hexhub.tasks import webhooks_sender
-from hexhub.tasks.webhooks_sender import WebhookSender
 from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.tasks.webhook_delivery import OTHER, SECRET, added, sending
 from tests.support.packages import tarball
 from tests.support.polling import eventually
 from tests.support.receiver import Receiver, receiver
-
-SECRET, OTHER = b"first secret of 24 bytes", b"other secret of 24 bytes"
-
-
-@asynccontextmanager
-async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIterator[WebhookSender]:
-    """The leader at work; `hosts` are allowed although they are not public."""
-    of = hub.hub
-    sender = WebhookSender(
-        of.node, of.url, of.keys.sealing_key, of.clock, "HexHub test", hosts=hosts, offline=offline
-    )
-    async with of.tasks.running([sender.task()]):
-        yield sender
 
 
 @pytest.fixture
@@ -48,23 +34,6 @@ async def mara(hub: TestHub) -> Person:
     mara = await hub.user("mara")
     await hub.organization("acme", mara)
     return mara
-
-
-async def added(
-    hub: TestHub, inbox: Receiver, organization: str = "acme", secret: bytes = SECRET
-) -> Hook:
-    """A hook that is told of releases."""
-    of = hub.hub
-
-    def wrap(value: bytes) -> bytes:
-        return sealed.wrap(
-            of.keys.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE)
-        )
-
-    retained = (wrap(inbox.url.encode()), wrap(secret))
-    return await of.store.transact(
-        webhooks.add, OPERATOR, organization, inbox.url, "json", ["release.*"], retained, of.now()
-    )
 
 
 def hook_of(hub: TestHub) -> Hook:

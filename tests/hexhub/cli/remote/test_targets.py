@@ -15,7 +15,7 @@ from hexhub.cli.framework import node, targets
 from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.mirroring import bundle
-from tests.hexhub.cli.test_every_command import ALL
+from tests.hexhub.cli.command_tree import ALL
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operations/remote-administration.md"
 ARGUMENTS = {

@@ -25,7 +25,7 @@ from hexhub.schema import (
 )
 from hexhub.tasks import pending_revocations
 from tests.hexhub import hubs
-from tests.hexhub.backup.test_backup import backup, restore_backup
+from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.busy_accounts import record_sizes, store_copies, stored_key, stored_rows
 from tests.hexhub.grants import MIX, authorize_device, bearer, exchange, refresh
 from tests.hexhub.hubs import Person

@@ -5,7 +5,6 @@ import pytest
 from hexhub import schema as s
 from hexhub.domain.cascade.table_lifecycles import LIFECYCLES, ChildOf, OfPackage
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import (
     accounts,
     organization_removal,
@@ -15,6 +14,7 @@ from hexhub.domain.lifecycle import (
 )
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound
+from tests.hexhub.domain.cascade.table_rows import expire, operate, put, rows
 from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import package
 
@@ -45,26 +45,6 @@ async def mara(hub):
     yield mara
     with hub.hub.store.view() as view:
         assert orphans(view) == []
-
-
-async def operate(hub, function, *arguments, **options):
-    return await hub.hub.store.transact(function, OPERATOR, *arguments, hub.hub.now(), **options)
-
-
-async def put(hub, *records):
-    await hub.hub.store.transact(lambda tx: [tx.put(row) for row in records])
-
-
-def rows(hub, table, *prefix):
-    with hub.hub.store.view() as view:
-        return list(view.scan(table, *prefix))
-
-
-async def expire(hub, repository, version):
-    (release,) = rows(hub, s.Release, repository, "core", version)
-    await hub.hub.store.transact(lambda tx: tx.delete(release))
-    key = {"repository": repository, "package": "core", "version": version}
-    await put(hub, s.ExpiredRelease(**key, release=release, expired_at=hub.hub.now()))
 
 
 async def fill(hub, mara, repository):

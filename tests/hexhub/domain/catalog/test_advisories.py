@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from hexhub.domain.catalog import advisories
-from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats.advisories import osv
 from hexhub.formats.repository import registry
-from tests.hexhub.domain.lifecycle.test_package_moves import move
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.domain.lifecycle.moves import move
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.registry import registry_package, versions
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
-
-
-async def put(hub: TestHub, *values: dict[str, Any]) -> list[str]:
-    entries = [osv.read(value) for value in values]
-    return await hub.hub.store.transact(advisories.put, OPERATOR, entries, hub.hub.now())
 
 
 async def publish(who: Person, *versions: str) -> None:

@@ -25,7 +25,7 @@ from hexhub.tasks import operations
 from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub import hubs
-from tests.hexhub.backup.test_backup import backup, restore_backup
+from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.browser import Browser
 from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import docs, package

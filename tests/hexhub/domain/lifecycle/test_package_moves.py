@@ -8,14 +8,11 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, NotFound
+from tests.hexhub.domain.lifecycle.moves import move
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball
 
 FILES = {"src/a.erl": b"-module(a).\n"}
-
-
-async def move(hub: TestHub, name: str, source: str, target: str) -> None:
-    await hub.hub.store.transact(package_moves.move, OPERATOR, source, name, target, hub.hub.now())
 
 
 async def status(who: Person, path: str) -> int:

@@ -22,9 +22,9 @@ from hexhub.domain.publishing import (
 from hexhub.errors import Invalid
 from hexhub.formats.packages import tarball
 from tests.hexhub.browser import Browser
-from tests.hexhub.domain.cascade.test_cascade import expire, operate, put, rows
+from tests.hexhub.domain.cascade.table_rows import expire, operate, put, rows
 from tests.hexhub.packages import Requirement, docs, package
-from tests.hexhub.sites.api.test_approvals import PASSWORD, admin, approver, require_approvals
+from tests.hexhub.sites.api.approvers import PASSWORD, admin, approver, require_approvals
 
 PUBLISHED = "/api/repos/acme/packages/core/releases/1.0.0"
 STAGED = "/api/repos/acme/packages/core/releases/1.1.0"

@@ -12,7 +12,7 @@ from hexhub.schema import AuditRecord, StagedRelease, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import private_and_public
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
+from tests.hexhub.sites.api.ci_jobs import Job, operate
 from tests.support.issuer import issuing
 
 PASSWORD = "correct horse battery"

@@ -13,32 +13,9 @@ from hypothesis import given, strategies as st
 
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import cvss_score, osv
+from tests.hexhub.formats.advisories.osv_records import HIGH, advisory
 
-HIGH = "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:N/A:N"
 V4 = "CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N"
-
-
-def advisory(**changed: Any) -> dict[str, Any]:
-    return {
-        "id": "EEF-CVE-2026-0001",
-        "modified": "2026-02-03T04:05:06Z",
-        "published": "2026-01-02T03:04:05Z",
-        "summary": "Acorns  explode",
-        "aliases": ["CVE-2026-0001"],
-        "severity": [{"type": "CVSS_V3", "score": HIGH}],
-        "references": [{"type": "WEB", "url": "https://example.org/a"}],
-        "affected": [
-            {
-                "package": {"ecosystem": "Hex", "name": "acorn", "purl": "pkg:hex/acorn"},
-                "ranges": [
-                    {"type": "SEMVER", "events": [{"introduced": "0"}, {"fixed": "1.2.0"}]},
-                    {"type": "GIT", "events": [{"introduced": "abc"}]},
-                ],
-                "versions": ["2.0.0-rc.1", "no version"],
-            },
-            {"package": {"ecosystem": "npm", "name": "acorn"}},
-        ],
-    } | changed
 
 
 def test_an_osv_record_is_parsed() -> None:

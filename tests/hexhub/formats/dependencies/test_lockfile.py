@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import re
 
 import pytest
@@ -11,46 +10,7 @@ from hypothesis import given, strategies as st
 from hexhub.errors import Malformed
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.dependencies.lockfile import LockedRelease
-
-A, B = "ab" * 32, "cd" * 32
-
-MIX = f"""\
-%{{
-  "jason": {{:hex, :jason, "1.4.1", "{A}", [:mix], [{{:decimal, "~> 1.0 or ~> 2.0", [hex: :decimal, repo: "hexpm", optional: true]}}], "hexpm", "{B}"}},
-  "leaf": {{:hex, :leaf_fork, "3.1.4-rc.1+b", "{A}", [:rebar3], [], "acme", "{B}"}},
-  "old": {{:hex, :old, "0.1.0", "{A}", [:mix], [], "hexpm"}},
-  "older": {{:hex, :"older", "0.1.0"}},
-  "patched": {{:git, "https://example.org/patched.git", "0123abc", [branch: "main"]}},
-}}
-"""
-
-REBAR = f"""\
-{{"1.2.0",
-[{{<<"bough">>,{{pkg,<<"bough">>,<<"1.1.0">>}},0}},
- {{<<"leaf">>,{{pkg,<<"leaf_fork">>,<<"3.1.4">>}},1}},
- {{<<"patched">>,
-  {{git,"https://example.org/patched.git",
-       {{ref,"0123abc"}}}},
-  0}}]}}.
-[
-{{pkg_hash,[
- {{<<"bough">>, <<"{A.upper()}">>}},
- {{<<"leaf">>, <<"{A.upper()}">>}}]}},
-{{pkg_hash_ext,[
- {{<<"bough">>, <<"{B.upper()}">>}},
- {{<<"leaf">>, <<"{A.upper()}">>}}]}}
-].
-"""
-
-GLEAM = f"""\
-packages = [
-  {{ name = "gleam_stdlib", version = "0.40.0", build_tools = ["gleam"], requirements = [], otp_app = "gleam_stdlib", source = "hex", outer_checksum = "{B.upper()}" }},
-  {{ name = "local", version = "1.0.0", build_tools = ["gleam"], requirements = [], source = "local", path = "../local" }},
-]
-
-[requirements]
-gleam_stdlib = {{ version = ">= 0.34.0 and < 2.0.0" }}
-"""
+from tests.hexhub.formats.dependencies.lock_mutations import GLEAM, MIX, REBAR, A, B, mutations
 
 
 def test_a_mix_lock_is_parsed() -> None:
@@ -179,17 +139,6 @@ def test_a_damaged_checksum_is_rejected():
     for text in (MIX, REBAR, GLEAM):
         with pytest.raises(Malformed, match="64 hexadecimal digits"):
             lockfile.parse("", text.replace(B, "abc").replace(B.upper(), "abc"))
-
-
-def mutations(seed, count):
-    """Valid lock files with one or two tokens replaced."""
-    chance = random.Random(seed)
-    for _ in range(count):
-        tokens = re.findall(r"\w+|\W", chance.choice((MIX, REBAR, GLEAM)))
-        for _ in range(chance.randint(1, 2)):
-            odd = ("", "\0", "é", "{}", "[]", "nil", "9" * 5000, "@", "/")
-            tokens[chance.randrange(len(tokens))] = chance.choice(chance.choice((tokens, odd)))
-        yield "".join(tokens)
 
 
 def test_mutated_files_are_parsed_or_rejected():

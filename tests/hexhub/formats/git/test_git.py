@@ -12,26 +12,14 @@ import tarfile
 import pytest
 
 from hexhub.errors import Malformed
-from hexhub.formats.git import git_names, git_objects
+from hexhub.formats.git import git_names
+from tests.hexhub.formats.git.example_trees import FILES, RESERVED, ids
 from tests.hexhub.packages import crafted, metadata, plain_tar
 from tests.support.git import git
 from tests.support.node import ROOT
 from tests.support.packages import tarball
 
 GOLDEN = (ROOT / "tests/golden/good/gleam_like-0.5.2.tar").read_bytes()
-RESERVED = [
-    *(".git/config", "a/.GiT/hooks/x", ".git. ./x", "GIT~1/x", ".git::$INDEX_ALLOCATION/x"),
-    *("a\\.git\\x", ".g\u200cit/x", "\ufeff.git", ".git\uffff", ".gitmodules", "b/.gitattributes"),
-    *("GITMOD~4", "gitatt~1", "gi7eba~9", "gi7d2~10 ", "~1000000"),
-]
-FILES = dict.fromkeys(
-    (".github/x", ".gitignore", "git~2", "g~1", "a.b", "a/b/c", "a0", "é"), b"\r\n"
-)
-
-
-def ids(archive):
-    """The IDs of the root tree and the commit."""
-    return [id for id, _ in git_objects.pack_entries(archive)][-2:]
 
 
 def test_git_object_ids_are_stable():

@@ -11,8 +11,8 @@ from hexhub.cli.framework.node import Options
 from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.errors import HubError
 from hexhub.mirror.client import refusal_messages
-from tests.hexhub.mirror.client.test_upstream import serving, upstream_client
-from tests.hexhub.test_config import configured
+from tests.hexhub.example_config import configured
+from tests.hexhub.mirror.client.loopback import serving, upstream_client
 from tests.hexhub.vendors import ENTRY, with_vendor
 from tests.support.clock import ManualClock
 

@@ -6,54 +6,20 @@ import asyncio
 import datetime
 import ipaddress
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
-from aiohttp.web import BaseRequest, Response, Server, ServerRunner, StreamResponse, TCPSite
+from aiohttp.web import BaseRequest, Response, StreamResponse
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from hexhub.clock import Clock, utc_now
+from hexhub.clock import utc_now
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
 from hexhub.mirror.client.circuit import FAILURES_MAX
-from hexhub.mirror.client.upstream import Fetched, Upstream, UpstreamSettings
-from hexhub.storage.spool import Spool
+from hexhub.mirror.client.upstream import Fetched
+from tests.hexhub.mirror.client.loopback import Handler, serving, upstream_client
 from tests.support.clock import ManualClock
-
-Handler = Callable[[BaseRequest], Awaitable[StreamResponse]]
-
-
-@asynccontextmanager
-async def serving(response: Handler, context: ssl.SSLContext | None = None) -> AsyncIterator[str]:
-    """A server that answers so; its URL."""
-    runner = ServerRunner(Server(response), shutdown_timeout=0.1)
-    await runner.setup()
-    await TCPSite(runner, "127.0.0.1", 0, ssl_context=context).start()
-    try:
-        port = runner.addresses[0][1]
-        yield f"{'https' if context else 'http'}://127.0.0.1:{port}"
-    finally:
-        await runner.cleanup()
-
-
-@asynccontextmanager
-async def upstream_client(
-    url: str, folder: Path, clock: Clock | None = None, **settings: object
-) -> AsyncIterator[Upstream]:
-    instance = UpstreamSettings(
-        urls={"repo": url, "api": url, "builds": url},
-        wait_s=1.0,
-        retry_delay_s=0.001,
-        **settings,  # type: ignore[arg-type]
-    )
-    upstream = Upstream(instance, Spool(folder / "spool"), clock or Clock())
-    try:
-        yield upstream
-    finally:
-        await upstream.close()
 
 
 async def _bytes(fetched: Fetched) -> bytes:

@@ -14,7 +14,7 @@ from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from tests.hexhub import hubs
-from tests.hexhub.mirror.test_confusion import reserve_name as reserve
+from tests.hexhub.mirror.reservations import reserve_name as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.support.polling import eventually
 

@@ -8,7 +8,7 @@ from cluster import NoLeader
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.schema import ReleaseFacts, ReleaseFlag
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases, settle
-from tests.hexhub.mirror.releases.test_release_model import unavailable
+from tests.hexhub.mirror.releases.outages import unavailable
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 

@@ -17,10 +17,10 @@ from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.operations import cache_export
 from hexhub.mirror.registry import legacy_flags
 from hexhub.schema import CachedFile, ReleaseFacts, ReleaseListing, RetainedFlags
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
-from tests.hexhub.repositories.test_merged import read
-from tests.hexhub.repositories.test_rules import rule
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.formats.advisories.osv_records import advisory
+from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.repositories.mirror_rules import rule
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 HOUR = timedelta(hours=1)

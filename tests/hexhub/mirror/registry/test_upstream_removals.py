@@ -12,7 +12,6 @@ import pytest
 import pytest_asyncio
 
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.formats.crypto import signing_key
@@ -20,30 +19,13 @@ from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.browser import Browser
+from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball
 from tests.support.polling import eventually
 
 FACES = ("", "/repo")
 MONTH = timedelta(days=30)
-
-
-class Staff:
-    """An upstream with two packages of a month ago, all of it kept by the mirror."""
-
-    def __init__(self, pair: Pair) -> None:
-        self.pair = pair
-
-    async def remove(self, name: str, version: str | None = None) -> None:
-        upstream = self.pair.upstream.hub
-        place = ("hexpm", name) if version is None else ("hexpm", name, version)
-        work = removals.remove_package if version is None else removals.remove_release
-        await upstream.store.transact(work, OPERATOR, *place, "malware", upstream.now())
-
-    async def later(self, path: str) -> int:
-        """The status of a path some minutes later, when all that is kept has to be revalidated."""
-        self.pair.hub.clock.ahead += timedelta(minutes=5)
-        return (await self.pair.get(path)).status
 
 
 @pytest_asyncio.fixture

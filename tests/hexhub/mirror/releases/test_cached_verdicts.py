@@ -15,10 +15,10 @@ from hexhub.domain.rules import upstream_names
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.readers import supervisor
-from tests.hexhub.domain.catalog.test_advisories import put
+from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.hubs import Person
 from tests.hexhub.mirror.release_checks import add_rules, open_world, releases, settle
-from tests.hexhub.mirror.releases.test_release_states import AGPL, VERSION, imported_advisory
+from tests.hexhub.mirror.releases.release_states import AGPL, VERSION, imported_advisory
 from tests.hexhub.packages import package
 
 COOLDOWN, ADVISORY, RETIRED = "cooldown 7d", "advisory high", "retired"

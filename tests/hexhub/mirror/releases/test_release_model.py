@@ -11,7 +11,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from aiohttp.web import Response
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
@@ -19,6 +18,7 @@ from hexhub.formats.repository.registry_values import Severity
 from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.mirror.gate_oracle import GateOracle
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases, settle
+from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support.hex_upstream import LISTS
@@ -30,10 +30,6 @@ DAY = timedelta(hours=24)
 STEPS, RELEASES_MAX = 40, 9
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(2, 6))]
 SEEDS += [pytest.param(seed, marks=pytest.mark.long) for seed in range(6, 100)]
-
-
-async def unavailable(_):
-    return Response(status=503)
 
 
 async def hanging(_):

@@ -4,22 +4,19 @@ Each state has its own package. Its release 1.1.0 has the state, and 1.0.0 has n
 """
 
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
 from hexhub.formats.repository.registry_values import RetirementReason, Severity
 from hexhub.mirror.operations import prefetch
 from hexhub.sites.shared.configuration import rule_verdicts
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
+from tests.hexhub.mirror.releases.release_states import AGPL, MANUAL, VERSION, imported_advisory
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.mcp.test_read_docs import call_tool
+from tests.hexhub.sites.mcp.tool_calls import call_tool
 
-MANUAL = Path(__file__).parents[4] / "docs/mirror.md"
 RULES = ("cooldown 7d", "advisory high", "retired", "license deny AGPL-*", "deny denied == 1.1.0")
-VERSION, AGPL = "1.1.0", ["AGPL-3.0-only"]
 PACKAGES = {
     "Has no findings": "clean",
     "Is deprecated": "deprecated",
@@ -45,11 +42,6 @@ def documented():
     section = MANUAL.read_text().partition("## Which releases are served")[2].partition("\n#")[0]
     rows = [line.strip("| ").split(" | ") for line in section.splitlines() if line.startswith("| ")]
     return {PACKAGES[state]: dict(zip(COLUMNS, cells, strict=True)) for state, *cells in rows[1:]}
-
-
-def imported_advisory(purl):
-    affected = {"package": {"ecosystem": "Hex", "purl": purl}, "versions": [VERSION]}
-    return advisory(affected=[affected])
 
 
 async def reach_states(world, node, *, cached=True, branch=None):

@@ -15,9 +15,9 @@ from hexhub.schema import UpstreamRemoval
 from hexhub.sites.operator.mirror import statistics
 from hexhub.sites.shared.configuration import rule_verdicts
 from hexhub.tasks.projects_checks import ProjectChecks
-from tests.hexhub.mirror.registry.test_upstream_removals import Staff
+from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.packages import package
-from tests.hexhub.sites.mcp.test_read_docs import call_tool
+from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.locks import mix_lock
 
 

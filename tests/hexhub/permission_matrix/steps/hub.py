@@ -13,7 +13,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.dependencies import build_downloads
 from hexhub.formats.network import outbound_url
 from tests.hexhub import grants
-from tests.hexhub.mirror.sources.test_nifs import LINUX, RELEASES, nif_package
+from tests.hexhub.mirror.sources.nif_packages import LINUX, RELEASES, nif_package
 from tests.hexhub.packages import package
 from tests.hexhub.permission_matrix.hidden_content import LOCK, VERSION
 from tests.hexhub.permission_matrix.probe import named

@@ -9,7 +9,7 @@ import pytest
 from hexhub.sandbox.secret_scan import key_candidates, process
 from hexhub.sandbox.secret_scan.scanner import parse_scan_result
 from hexhub.sandbox.secret_scan.search import WINDOW, FileScanner, Match
-from tests.hexhub.sandbox.secret_scan.test_search import found, token
+from tests.hexhub.sandbox.secret_scan.scanning import found, token
 from tests.support.packages import tarball
 
 BINDINGS = (

@@ -11,23 +11,11 @@ import pytest
 from hexhub.sandbox.secret_scan import process
 from hexhub.sandbox.secret_scan.rules import RULES, Rule
 from hexhub.sandbox.secret_scan.scanner import Finding, SecretScanner
-from hexhub.sandbox.secret_scan.search import OVERLAP, WINDOW, FileScanner, Match
+from hexhub.sandbox.secret_scan.search import OVERLAP, WINDOW, Match
 from tests.hexhub.packages import crafted, metadata, package, plain_tar
+from tests.hexhub.sandbox.secret_scan.scanning import found, token
 from tests.hexhub.sandbox.secret_scan.texts import matching
 from tests.support.packages import tarball
-
-TOKEN = next(rule for rule in RULES if rule.kind == "GitHub token")
-
-
-def found(**files: bytes) -> tuple[Match, ...]:
-    search = FileScanner()
-    for name, content in files.items():
-        search.scan_file(name, [content])
-    return search.finish()
-
-
-def token(seed: int = 1) -> bytes:
-    return matching(TOKEN.pattern, random.Random(seed)).strip().encode()
 
 
 def test_there_is_one_rule_of_each_kind() -> None:

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from hexhub.sandbox.secret_scan.search import Match
-from tests.hexhub.sandbox.secret_scan.test_search import found
+from tests.hexhub.sandbox.secret_scan.scanning import found
 
 TEAMS = "Microsoft Teams webhook address"
 INVOKE = "workflows/7c1f/triggers/manual/paths/invoke?api-version=1&sp=%2Frun&sv=1.0&sig="

@@ -10,13 +10,8 @@ from hexhub.domain.accounts.permissions import READS_ONLY
 from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub.grants import authorize_device, bearer, code, second_factor
 from tests.hexhub.hubs import Person, Response, TestHub
-from tests.hexhub.sites.api.test_access import (
-    TABLE,
-    Row,
-    callers,
-    hub,
-    request_row,
-)
+from tests.hexhub.shared_hub import hub
+from tests.hexhub.sites.api.access_table import TABLE, Row, callers, request_row
 
 __all__ = ["callers", "hub"]
 

@@ -18,63 +18,27 @@ from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import (
     Mail,
-    Membership,
     Release,
     StagedRelease,
     User,
 )
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import only_public, private_and_public
-from tests.hexhub.grants import code, second_factor
-from tests.hexhub.hubs import AGENT, Person, Response, TestHub
+from tests.hexhub.hubs import AGENT, Person, TestHub
 from tests.hexhub.packages import Requirement, docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
+from tests.hexhub.sites.api.approvers import (
+    CORE,
+    PASSWORD,
+    Approver,
+    admin,
+    approver,
+    mara as mara,
+    olaf as olaf,
+    require_approvals,
+)
+from tests.hexhub.sites.api.ci_jobs import Job, operate
 from tests.support.issuer import issuing
 from tests.support.packages import tarball
-
-PASSWORD = "a good password"
-CORE = "/api/repos/acme/packages/core/releases/1.1.0"
-
-
-class Approver:
-    """Somebody with a second factor."""
-
-    def __init__(self, hub: TestHub, person: Person, secret: str) -> None:
-        self.hub, self.person, self.secret = hub, person, secret
-
-    async def __call__(self, path: str, act: str = "approve", **given: object) -> Response:
-        headers = {"x-hex-otp": code(self.hub, self.secret)}
-        return await self.person.post(f"{path}/{act}", given, headers=headers)
-
-
-async def approver(hub: TestHub, name: str, **more: object) -> Approver:
-    person = await hub.user(name, password=PASSWORD)
-    return Approver(hub, person, await second_factor(hub, name))
-
-
-async def require_approvals(
-    hub: TestHub, approvals: int, repository: str = "acme", name: str = ""
-) -> None:
-    """Have releases approved by so many people."""
-    given = {"approvals": approvals}
-    await hub.hub.store.transact(
-        publishing_rules.change, OPERATOR, repository, name, given, hub.hub.now()
-    )
-
-
-@pytest.fixture
-async def olaf(hub: TestHub) -> Approver:
-    return await approver(hub, "olaf")
-
-
-@pytest.fixture
-async def mara(hub: TestHub, olaf: Approver, core) -> Person:
-    """She and olaf administer acme, where core 1.0.0 is published and each further release approved."""
-    mara = await hub.user("mara", password=PASSWORD)
-    await hub.organization("acme", mara, olaf="admin")
-    await core.create(mara)
-    await require_approvals(hub, 1)
-    return mara
 
 
 async def everywhere(hub: TestHub, reader: Person) -> str:
@@ -221,12 +185,6 @@ async def test_a_new_tarball_resets_the_two_required_approvals(
         olaf(f"{core.api}/releases/1.1.0"), tomas(f"{core.api}/releases/1.1.0")
     )
     assert sorted(response.status for response in answers) == [200, 202]
-
-
-async def admin(hub: TestHub, name: str) -> None:
-    """Make somebody an administrator of acme."""
-    row = Membership(organization="acme", username=name, role="admin")
-    await hub.hub.store.transact(lambda tx: tx.put(row))
 
 
 @private_and_public

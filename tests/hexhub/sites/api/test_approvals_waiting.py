@@ -16,13 +16,8 @@ from tests.hexhub import grants, hubs
 from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import ERLANG, Person
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_approvals import (
-    CORE,
-    mara as mara,
-    olaf as olaf,
-    require_approvals,
-)
-from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
+from tests.hexhub.sites.api.approvers import CORE, mara as mara, olaf as olaf, require_approvals
+from tests.hexhub.sites.api.ci_jobs import Job, operate
 from tests.support.issuer import issuing
 
 HEADERS = {"Accept": ERLANG, "User-Agent": "hex_core/0.21.0 hex/2.7.0 (Elixir/1.20.0) (OTP/28.0)"}

@@ -16,7 +16,7 @@ from hexhub.formats.dependencies import sbom
 from hexhub.formats.dependencies.sbom import Component
 from hexhub.formats.licenses import spdx
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.sites.api.test_projects import AFFECTED, LOCK, PROJECTS, mara
+from tests.hexhub.sites.api.example_projects import AFFECTED, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 

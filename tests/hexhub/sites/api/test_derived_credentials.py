@@ -16,18 +16,11 @@ from hexhub.schema import Key, Publisher, Token
 from tests.hexhub.grants import authorize_device, bearer, code, exchange, second_factor
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
-from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, TOKEN, ci, operate
+from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, TOKEN, ci, operate
+from tests.hexhub.sites.api.trusted_publishers import add_publisher
 
 __all__ = ["ci"]
 TARBALL = "/repos/acme/tarballs/core-1.0.0.tar"
-
-
-async def add_publisher(person, name, source="acme/core", status=201, **more):
-    repository, _, name = name.partition("/")
-    path = f"/api/repos/{repository}/packages/{name}/publishers"
-    added = await person.post(path, {"issuer": "ci", "claims": {"repository": source}} | more)
-    assert added.status == status, added.body
-    return f"{path}/{added.value.get('id')}"
 
 
 async def rewrite(hub, table, *prefix, **fields):

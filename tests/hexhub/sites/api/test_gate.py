@@ -7,10 +7,10 @@ from datetime import timedelta
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
-from tests.hexhub.formats.dependencies.test_lockfile import mutations
-from tests.hexhub.sites.api.test_projects import AFFECTED, FILE, LOCK, PROJECTS, mara
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.formats.advisories.osv_records import advisory
+from tests.hexhub.formats.dependencies.lock_mutations import mutations
+from tests.hexhub.sites.api.example_projects import AFFECTED, FILE, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement, tarball
 

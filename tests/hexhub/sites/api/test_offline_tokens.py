@@ -14,6 +14,7 @@ from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub.grants import MIX
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
+from tests.hexhub.sites.api.key_exchange import exchange
 
 TARBALL = "/repos/acme/tarballs/inner-1.0.0.tar"
 
@@ -38,13 +39,6 @@ async def secret(hub, mara):
     return (await mara.post("/api/keys", {"name": "ci", "permissions": permissions})).value[
         "secret"
     ]
-
-
-async def exchange(hub, secret, scope="repositories"):
-    body = {"grant_type": "client_credentials", "client_id": MIX}
-    return await hub.nobody.post(
-        "/api/oauth/token", body | {"client_secret": secret, "scope": scope}
-    )
 
 
 @pytest.mark.parametrize("revoked", ["key", "token"])

@@ -12,7 +12,7 @@ from hexhub.schema import Publisher
 from tests.hexhub import hubs
 from tests.hexhub.grants import bearer, exchange, second_factor
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import operate
+from tests.hexhub.sites.api.ci_jobs import operate
 
 FILES = (
     "/tarballs/core-1.0.0.tar",

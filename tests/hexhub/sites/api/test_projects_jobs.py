@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.hexhub.sites.api.test_trusted_publishing import ci
+from tests.hexhub.sites.api.ci_jobs import ci
 
 __all__ = ["ci"]
 LOCK = "/api/orgs/acme/projects/{}/lock"

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_approvals import olaf as olaf, require_approvals
+from tests.hexhub.sites.api.approvers import olaf as olaf, require_approvals
 
 OAK = "/api/packages/oak"
 

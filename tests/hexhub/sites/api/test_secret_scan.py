@@ -18,13 +18,8 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import only_public, private_and_public
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.sandbox.secret_scan.test_search import TOKEN
-from tests.hexhub.sandbox.secret_scan.texts import matching
+from tests.hexhub.sites.api.example_secrets import PASSWORD, SECRET, WITH_SECRET
 from tests.support.packages import tarball
-
-SECRET = matching(TOKEN.pattern, random.Random(3)).strip()
-WITH_SECRET = {"lib/a.ex": f"defmodule A do\n  @key {SECRET!r}\nend\n".encode()}
-PASSWORD = "a good password"
 
 
 @pytest.fixture

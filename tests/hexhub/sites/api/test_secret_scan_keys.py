@@ -9,7 +9,7 @@ from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.tasks.secret_scans import LIVE_KEY
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.sites.api.test_secret_scan import PASSWORD, WITH_SECRET
+from tests.hexhub.sites.api.example_secrets import PASSWORD, WITH_SECRET
 from tests.support.packages import tarball
 
 SETTINGS = "/api/orgs/acme/publishing"

@@ -5,8 +5,8 @@ import pytest
 from hexhub.domain.trusted_publishing import ci_claims, publishers
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, ci as ci, operate
-from tests.hexhub.sites.api.test_workload_identity import exchange
+from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, ci as ci, operate
+from tests.hexhub.sites.api.workload_tokens import exchange
 from tests.support.locks import mix_lock
 
 RELEASES = "/api/repos/acme/packages/core/releases"

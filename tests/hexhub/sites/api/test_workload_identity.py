@@ -2,11 +2,11 @@
 
 import pytest
 
-from hexhub.domain.auth.oauth_clients import JWT_BEARER
 from hexhub.schema import NamedUpstream
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import ci as ci
+from tests.hexhub.sites.api.ci_jobs import ci as ci
+from tests.hexhub.sites.api.workload_tokens import exchange
 from tests.support.source_registry import PEM
 
 REGISTRY = "/repos/acme/packages/oak"
@@ -18,11 +18,6 @@ async def second_publisher(hub, mara, ci):
     publisher = {"issuer": "ci", "claims": {"repository": "acme/core"}}
     assert (await mara.post("/api/repos/acme/packages/extra/publishers", publisher)).status == 201
     assert (await mara.publish(package("oak"), repository="acme")).status == 201
-
-
-async def exchange(hub, token, scope):
-    grant = {"grant_type": JWT_BEARER, "assertion": token, "scope": scope}
-    return await hub.nobody.post("/api/oauth/token", grant)
 
 
 async def job(hub, ci, scope):

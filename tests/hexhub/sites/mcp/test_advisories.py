@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.formats.advisories.osv_records import advisory
 
 
 @pytest.mark.parametrize("outdated_import", [False, True])

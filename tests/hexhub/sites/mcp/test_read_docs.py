@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.packages import docs_archive, tarball
 
 
@@ -94,14 +95,6 @@ async def publish(user, files):
     assert (await user.publish(tarball("core", "1.0.0", {"a": b"a"}))).status == 201
     archive = docs_archive({path: text.encode() for path, text in files.items()})
     assert (await user.post("/api/packages/core/releases/1.0.0/docs", data=archive)).status == 201
-
-
-async def call_tool(user, tool="read_docs", **arguments):
-    params = {"name": tool, "arguments": {"package": "core", **arguments}}
-    response = await user.post(
-        "/mcp", {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
-    )
-    return response.value["result"]["content"][0]["text"]
 
 
 async def test_each_reference_returns_only_its_entries(mara):

@@ -11,7 +11,7 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.web.sign_in.test_password_sign_in import link_for
+from tests.hexhub.sites.web.sign_in.sign_in_links import link_for
 
 PASSWORD = "a good password"
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>'

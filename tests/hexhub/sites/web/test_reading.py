@@ -14,7 +14,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.advisories import osv
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import Requirement, docs_archive, tarball
 

@@ -41,37 +41,15 @@ from hexhub.tasks.operations import Operations
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.row_reads import rows_read
+from tests.hexhub.sites.shared.configuration.large_configs import COUNT, NEW, apply, exported_config
 
-COUNT = hub_config.CHANGES_MAX + 200
-CHAT = "https://hooks.slack.com/services/T0/B0/abcdef"
 GITHUB_JOB = {"claims": {"repository": "acme/core"}, "workflow": "release.yml"}
 OLD = {"rules": ["deny oak"]}
-NEW: dict[str, Any] = {
-    "organizations": {
-        "acme": {
-            "members": {"mara": "admin"},
-            "hooks": {"chat": {"url": {"env": "CHAT", "value": CHAT}}},
-        }
-    },
-    "rules": ["deny elm"],
-    "reserved_names": [f"team{number:04d}_*" for number in range(COUNT)],
-}
 SHOWN = NEW | {
     "organizations": {
         "acme": {"members": {"mara": "admin"}, "hooks": {"chat": {"url": {"env": "CHAT"}}}}
     }
 }
-
-
-async def apply(hub: TestHub, value: object, **more: Any) -> int:
-    file = hub_config_file.read(json.dumps(value), secrets=True)
-    changes, _ = await applying.apply(hub.hub, OPERATOR, [file], hub.hub.now(), prune=True, **more)
-    return len(changes)
-
-
-def exported_config(hub: TestHub) -> object:
-    with hub.hub.store.view() as view:
-        return config_items.to_builtins(hub_config.export_config(view))
 
 
 def count_staged_rows(hub: TestHub) -> int:

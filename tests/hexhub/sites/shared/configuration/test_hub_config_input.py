@@ -8,8 +8,8 @@ import pytest
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import hub_config_file
-from tests.hexhub.cli.test_hub_config import WHOLE
-from tests.hexhub.sites.shared.configuration.test_hub_config_pairs import Choices
+from tests.hexhub.cli.config_files import WHOLE
+from tests.hexhub.sites.shared.configuration.random_configs import Choices
 
 FRAGMENTS = (
     *"[]{}:,-?|>'\"#%\t\n\r\0\u2028é",

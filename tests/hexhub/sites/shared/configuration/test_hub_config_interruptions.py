@@ -11,11 +11,7 @@ from hexhub.errors import StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.node import hub_config_watcher
 from hexhub.sites.shared.configuration import hub_config as applying
-from tests.hexhub.sites.shared.configuration.test_hub_config_batches import (
-    NEW,
-    apply,
-    exported_config,
-)
+from tests.hexhub.sites.shared.configuration.large_configs import NEW, apply, exported_config
 
 NAMES = NEW["reserved_names"]
 

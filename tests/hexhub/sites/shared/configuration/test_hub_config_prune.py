@@ -13,7 +13,7 @@ from hexhub.errors import Invalid
 from hexhub.formats.configuration import hub_config_file
 from hexhub.schema import AppliedPart
 from hexhub.sites.shared.configuration import hub_config as service
-from tests.hexhub.sites.shared.configuration.test_hub_config_pairs import Choices, without_secrets
+from tests.hexhub.sites.shared.configuration.random_configs import Choices, without_secrets
 
 ACME = "organizations: {acme: {members: {mara: admin}, %s}}"
 

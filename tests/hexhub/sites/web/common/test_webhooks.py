@@ -7,7 +7,7 @@ import pytest
 from hexhub.schema import Delivery, Hook
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import TestHub
-from tests.hexhub.tasks.test_webhooks_sender import sending
+from tests.hexhub.tasks.webhook_delivery import sending
 from tests.support.polling import eventually
 from tests.support.receiver import receiver
 

@@ -11,9 +11,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import Invitation, Mail, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
-
-PASSWORD = "correct horse battery"
-NEW = {"username": "nia", "email": "nia@example.org", "password": PASSWORD}
+from tests.hexhub.sites.web.orgs.invitation_links import NEW, PASSWORD, link_for
 
 
 @pytest.fixture
@@ -22,22 +20,6 @@ async def mara(hub: TestHub) -> Person:
     await hub.user("tomas", password=PASSWORD)
     await hub.organization("acme", mara)
     return mara
-
-
-async def link_for(hub: TestHub, role: str = "write", link: str | None = None) -> str:
-    """The path of a new invitation; with `link` it counts as mailed."""
-    of, token = hub.hub, hub.hub.new_token()
-    await of.store.transact(
-        invitations.invite,
-        OPERATOR,
-        "acme",
-        "Nia@example.org",
-        role,
-        of.secret_hash(token),
-        link,
-        of.now(),
-    )
-    return f"/invitation?key={token}"
 
 
 def pending(hub: TestHub) -> list[Invitation]:

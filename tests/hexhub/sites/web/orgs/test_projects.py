@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.advisories import osv
 from hexhub.schema import Key
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

@@ -19,7 +19,7 @@ from hexhub.formats.advisories import osv
 from hexhub.mirror.releases import upstream_rows
 from hexhub.sites.web.packages import cached_packages
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.registry import registry_package
 from tests.support.packages import Requirement, tarball
 

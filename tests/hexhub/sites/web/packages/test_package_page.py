@@ -11,7 +11,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
 from hexhub.formats.advisories import osv
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball
 

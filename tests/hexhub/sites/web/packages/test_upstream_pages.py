@@ -12,7 +12,7 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.advisories import osv
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.support.packages import Requirement, tarball
 

@@ -7,10 +7,10 @@ from datetime import timedelta
 import pytest
 
 from hexhub.schema import Mail, User
-from hexhub.sites.shared.accounts import account_emails
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
+from tests.hexhub.sites.web.sign_in.sign_in_links import link_for
 from tests.support import provider as providers
 
 PASSWORD = "a good password"
@@ -43,13 +43,6 @@ def browser(hub):
 async def visit(browser, acme, address="/login/sso"):
     page = await browser.get(address)
     return await browser.get(acme.visit(page.location).removeprefix(browser.hub.hub.url))
-
-
-async def link_for(hub, name):
-    """What `hexhub user password` prints."""
-    call = type("Call", (), {"hub": hub.hub, "now": hub.hub.now()})
-    address = await account_emails.password_link(call, hubs.OPERATOR, name)
-    return address.removeprefix(hub.hub.url)
 
 
 async def test_sso_only_mode_disables_all_password_forms(hub, acme, browser):

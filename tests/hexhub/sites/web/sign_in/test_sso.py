@@ -20,6 +20,7 @@ from hexhub.schema import Email, Identity, Membership, User
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
+from tests.hexhub.sites.web.sign_in.sso_flow import callback_path, visit
 from tests.support import provider as providers
 
 PASSWORD = "a good password"
@@ -42,19 +43,6 @@ async def hub(tmp_path, acme):
 @pytest.fixture
 def browser(hub):
     return Browser(hub)
-
-
-async def visit(browser, acme, address="/login/sso"):
-    """Follow the button to the provider and come back."""
-    page = await browser.get(address)
-    assert page.status == 303, page.text
-    assert page.location.startswith(f"{acme.url}/authorize?tenant=acme&")
-    return await browser.get(callback_path(browser.hub, acme, page))
-
-
-def callback_path(hub, acme, page):
-    """Where the provider sends a browser that was sent there. The hub calls itself by its setting."""
-    return acme.visit(page.location).removeprefix(hub.hub.url)
 
 
 def rows(hub, record):

@@ -10,7 +10,7 @@ from hexhub.schema import Mail, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
-from tests.hexhub.sites.web.orgs.test_invitation_pages import NEW, PASSWORD, link_for
+from tests.hexhub.sites.web.orgs.invitation_links import NEW, PASSWORD, link_for
 
 EMAIL = NEW["email"]
 

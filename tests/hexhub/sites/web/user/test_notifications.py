@@ -18,7 +18,7 @@ from hexhub.schema import AuditRecord, Mail
 from hexhub.sites.web.user.notifications import MAILS
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mail.servers import Mailbox, mail_server
 from tests.hexhub.packages import package

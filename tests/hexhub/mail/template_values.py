@@ -1,0 +1,32 @@
+"""Example values for email templates."""
+
+from __future__ import annotations
+
+VALUES = dict.fromkeys(
+    (
+        "address",
+        "count",
+        "path",
+        "releases",
+        "repository",
+        "advisory",
+        "day",
+        "found",
+        "link",
+        "name",
+        "organization",
+        "owner",
+        "package",
+        "provider",
+        "publisher",
+        "reason",
+        "summary",
+        "until",
+        "username",
+        "version",
+        "versions",
+        "who",
+        "why",
+    ),
+    "acorn",
+)

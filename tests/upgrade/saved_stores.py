@@ -1,0 +1,38 @@
+"""Unpacks and verifies the stores of earlier releases."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+from tests.hexhub.packages import docs, package
+from tests.support.node import RunningNode
+from tests.upgrade.write import HERE
+
+FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in HERE.glob("fingerprint-*"))
+
+
+def unpack(archive: Path, folder: Path) -> None:
+    """By the program: early releases of Python 3.11 know no filter, later ones want one."""
+    folder.mkdir()
+    subprocess.run(["tar", "-xf", archive, "-C", folder], check=True)
+
+
+def check(node: RunningNode) -> None:
+    """Everything that `fill` wrote is there, and more can be written."""
+    for version in ("1.0.0", "1.1.0"):
+        path = f"/tarballs/decimal-{version}.tar"
+        assert node.request("GET", path).body == package("decimal", version)
+    assert node.request("GET", "/docs/decimal-1.0.0.tar.gz").body == docs()
+    key = node.create_key("mara", "api", name="after")
+    reader = node.create_key("mara", "repositories", name="reader")
+    inner = node.request("GET", "/repos/acme/tarballs/inner-1.0.0.tar", key=reader)
+    assert inner.body == package("inner")
+    body = package("decimal", "1.2.0")
+    assert node.request("POST", "/api/publish", key=key, body=body).status == 201
+    assert node.request("GET", "/health").status == 200
+
+
+def read_files(folder: Path) -> list[Path]:
+    """All but LMDB's table of readers and the lock, which hold no data."""
+    return [path for path in folder.rglob("*") if path.is_file() and "lock" not in path.name]
