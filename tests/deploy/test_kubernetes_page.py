@@ -111,7 +111,7 @@ def operator(namespace, tmp_path):
         yield Operator(namespace, nodes, tmp_path)
 
 
-def test_upgrade_rotation_and_rollback(operator, released_charts):
+def test_the_documented_upgrade_rotation_and_rollback_preserve_the_hub(operator, released_charts):
     namespace = operator.namespace
     install = ("helm", "install", "hexhub", released_charts["0.3.0"])
     namespace.run(*install, "--set=url=https://hex.example.com")
@@ -145,7 +145,7 @@ def test_upgrade_rotation_and_rollback(operator, released_charts):
     operator.wait_for_package()
 
 
-def test_installation_restore_and_scaling(operator):
+def test_the_documented_installation_restore_and_scaling_preserve_packages(operator):
     namespace = operator.namespace
     claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
     claims = namespace.path("persistentvolumeclaims")

@@ -75,7 +75,7 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
 
 
 @pytest.mark.parametrize("version", ["oldest", "current"])
-def test_a_laptop_that_was_configured_before(tmp_path, version):
+def test_the_setup_works_on_a_previously_configured_laptop(tmp_path, version):
     with running_lab(tmp_path, version, "false") as lab:
         lab.open_page()
         laptop, url = lab.machine("laptop"), lab.node.url

@@ -163,7 +163,7 @@ def test_service_user_can_run_commands_in_a_private_directory_of_root(hub):
     assert "mara" in hub.run(f'cd "$(mktemp -d)"; {user} hexhub user list').stdout
 
 
-def test_offline_installation_and_recovery_on_a_new_machine(hub, shared, tmp_path):
+def test_an_offline_installation_restores_a_backup_on_a_new_machine(hub, shared, tmp_path):
     """The new machine has other storage settings, and lacks `anonymous_read = false`."""
     passphrase = "--passphrase-file /etc/hexhub/passphrase"
     hub.run(f"hexhub backup create hub.tar.gz {passphrase}; cp /etc/hexhub/passphrase .")

@@ -38,7 +38,9 @@ def copies(node, name):
 
 @pytest.mark.mix
 @pytest.mark.parametrize("storage", ["s3", "local", pytest.param("hybrid", marks=pytest.mark.long)])
-def test_partition_catch_up_and_loss_of_the_voters(stack, tmp_path, storage):
+def test_a_replica_catches_up_after_a_partition_and_recovers_without_voters(
+    stack, tmp_path, storage
+):
     minio = None if storage == "local" else start_minio(stack, tmp_path / "minio")
     settings = (minio.settings if minio else {}) | {"STORAGE_TYPE": storage, "COOKIE": "a" * 32}
     cluster = Cluster(stack, tmp_path, 1, settings)
@@ -103,7 +105,7 @@ def test_partition_catch_up_and_loss_of_the_voters(stack, tmp_path, storage):
     install("forwarded")
 
 
-def test_a_caching_replica_of_three_voters(stack, tmp_path):
+def test_a_caching_replica_forwards_publishes_and_retains_only_cached_objects(stack, tmp_path):
     cluster = Cluster(stack, tmp_path, 3, {})
     voter, replica = cluster.voter, cluster.start_replica()
     cluster.publish(replica, "forwarded")

@@ -86,7 +86,7 @@ def test_a_read_replica_receives_and_forwards_commands(hexhub, cluster, tmp_path
 
 
 @pytest.mark.parametrize("program", ["haproxy"])
-def test_remote_administration_drill(hexhub, cluster, tmp_path):
+def test_a_cluster_can_be_administered_with_only_remote_commands(hexhub, cluster, tmp_path):
     hexhub("user create mara --email mara@example.org")
     (tmp_path / "hub.yaml").write_text("organizations:\n  acme:\n    members:\n      mara: admin\n")
     hexhub("apply -f hub.yaml --plan --exit-code", 11)

@@ -56,7 +56,7 @@ def start_site(tmp_path):
         yield lambda *arguments, **settings: Site(stack, tmp_path, *arguments, **settings)
 
 
-def test_membership_changes_and_forwarded_network_checks(start_site):
+def test_remote_commands_change_membership_and_respect_admin_networks(start_site):
     own = {"hub3": {"HEXHUB_ADMIN_NETWORKS": "127.0.0.1,192.0.2.0/24"}}
     site = start_site(
         3, own=own, WORKERS="2", HEXHUB_ADMIN_NETWORKS="127.0.0.1,192.0.2.0/24,203.0.113.0/24"

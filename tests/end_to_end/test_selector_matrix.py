@@ -67,7 +67,7 @@ def test_every_other_task_stops_until_the_setup(bare):
 
 
 @pytest.mark.parametrize("first", ["", "Hex.start()"])
-def test_an_editor_that_fetches_before_it_loads_the_configuration(bare, first):
+def test_an_editor_fetch_before_loadconfig_requires_and_uses_the_profile(bare, first):
     assert_stops(bare, EDITOR.format(first))
     bare.set_up()
     replace_in(bare.directory / "mix.exs", "hex: [", "hex: [http_concurrency: 3, ")
@@ -97,7 +97,7 @@ def test_a_new_umbrella_child_stops_until_the_setup_and_then_fetches(bare):
     assert_fetches(bare, "cd apps/shop; " + EDITOR.format(""))
 
 
-def test_a_task_of_another_project_opens_this_one(ready):
+def test_a_project_opened_by_another_projects_task_uses_the_hub(ready):
     ready.write("outer/mix.exs", mix_project("outer", "1.0.0")["mix.exs"].decode())
     code = 'Mix.ensure_application!(:hex); Mix.Project.in_project(:shop, "../shop", fn _ -> '
     assert_fetches(ready, f"""cd ../outer; mix run -e '{code}Mix.Task.run("deps.get") end)'""")

@@ -100,7 +100,7 @@ def assert_signed(node, pem, name="reviewed"):
 
 
 @releases.previous_and(releases.V0_1_0, releases.V0_2_0, releases.V0_5_0)
-def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
+def test_backups_restore_after_an_upgrade_and_a_key_rotation(tmp_path, release):
     root, stalling = releases.check_out(release), package("stalls")
     with ExitStack() as stack:
         vault = Minio(tmp_path / "vault")

@@ -24,7 +24,7 @@ def tables(node):
 
 
 @releases.previous_and(releases.V0_3_0, releases.V0_5_0)
-def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
+def test_table_checks_and_rebuilds_work_across_a_rollback_and_an_upgrade(tmp_path, release):
     old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")
     try:

@@ -12,7 +12,7 @@ from tests.upgrade import releases
 
 
 @pytest.mark.parametrize("older", ["node", "cli"])
-def test_incident_commands_across_releases(tmp_path, older):
+def test_incident_commands_work_across_releases(tmp_path, older):
     previous = releases.check_out(releases.PREVIOUS)
     node_code, cli_code = (previous, ROOT) if older == "node" else (ROOT, previous)
     node = RunningNode(tmp_path, {"HEXHUB_README_PICTURES": "false"}, node_code)

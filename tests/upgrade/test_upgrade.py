@@ -256,7 +256,7 @@ def test_a_rolling_upgrade_replicates_writes_and_revocations(base: Path, tmp_pat
 
 
 @bases(*releases.ALL[3:])
-def test_a_rolling_upgrade_to_incremented_format_versions(base: Path, tmp_path: Path) -> None:
+def test_a_rolling_upgrade_can_increment_every_format_version(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, raise_numbers(tmp_path / "tomorrow"))
 
 

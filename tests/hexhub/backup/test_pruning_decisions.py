@@ -68,7 +68,7 @@ OURS, THEIRS, EMPTY = header(), header("theirs"), header("theirs", empty=True)
         ([None], False, False),
     ],
 )
-async def test_adoption_of_an_unmarked_directory(
+async def test_an_unmarked_directory_is_adopted_only_if_its_backups_match_the_hub(
     tmp_path, monkeypatch, headers, with_releases, without_releases
 ):
     found = {entry(day): each for day, each in enumerate(headers)} | {entry(9, size=0): None}

@@ -140,7 +140,7 @@ def test_check_refuses_tracing_without_its_extra(machine, monkeypatch):
     assert (output.code, "hexhub[otel]" in output.err) == (1, True)
 
 
-def test_handwritten_unit_that_ignores_the_settings_file(machine):
+def test_the_settings_file_is_ignored_if_a_custom_unit_does_not_read_it(machine):
     machine.write(
         "hexhub.service", f"[Service]\nUser=nobody\nEnvironment=DATA_DIR={machine.data}\n"
     )

@@ -77,7 +77,7 @@ def test_client_id_matches_the_server():
     assert oauth.CLIENT_ID == scopes.CLI_CLIENT_ID
 
 
-async def test_login_administer_logout(laptop):
+async def test_login_authorizes_commands_until_logout(laptop):
     url = laptop.hub.url
     before = await laptop("user", "list")
     assert before.code == 4

@@ -122,7 +122,7 @@ ASKED = (
 CORE_JOB = job("acme", "core", "publish:acme/core", "repository:acme")
 
 
-async def test_the_permissions_of_each_credential():
+async def test_each_credential_allows_exactly_its_permissions():
     cli = scopes.CLI_CLIENT_ID
     for actor, expected in (
         (user("root"), " ".join(ASKED[:-2])),
@@ -151,7 +151,7 @@ async def test_the_permissions_of_each_credential():
         assert found == expected.split(), actor
 
 
-async def test_the_permissions_that_each_credential_may_delegate():
+async def test_each_credential_delegates_only_the_expected_permissions():
     fetch = "repository:acme repositories mcp"
     wanted = f"api api:read package:acme/core organization:acme {fetch} hub"
     for actor, expected in (
@@ -185,7 +185,7 @@ async def test_a_write_needs_the_permission_for_its_subject():
         assert refusal(permissions.require_write, actor, **options) == expected, (actor, options)
 
 
-async def test_checks_of_the_account_and_the_credential():
+async def test_account_and_credential_checks_accept_only_qualifying_callers():
     email = s.Email(address="a@example.org", verified=True, primary=True)
     verified = Actor(user=msgspec.structs.replace(USERS["root"], emails=(email,)))
     for check, allowed, refused, error in (
@@ -213,7 +213,7 @@ async def test_checks_of_the_account_and_the_credential():
     assert not permissions.is_publishing_job(job("acme", "core", "project:acme/shop"))
 
 
-async def test_public_files_of_a_closed_hub():
+async def test_public_files_of_a_closed_hub_need_a_credential_that_can_fetch():
     allowed = (user("reader"), user("reader", "mcp", "api"), signed_in("reader"), CORE_JOB)
     exchanged = replace(signed_in("reader"), exchanged_key=key("mcp"))
     refused = (NOBODY, user("root", "mcp", "admin:read"), signed_in("reader", "mcp"), exchanged)
@@ -221,7 +221,7 @@ async def test_public_files_of_a_closed_hub():
     assert not any(map(permissions.may_fetch_public, refused))
 
 
-async def test_roles_and_downloads_in_an_organization(view):
+async def test_organization_access_follows_the_role_and_the_credential(view):
     for actor, roles, fetches in (
         (NOBODY, "", False),
         (user("root"), "", False),
@@ -257,7 +257,7 @@ async def test_roles_and_downloads_in_an_organization(view):
         assert refusal(permissions.require_access, view, actor, repository, role) == error
 
 
-async def test_ownership_of_a_package(view):
+async def test_owner_checks_enforce_the_owner_level(view):
     tool = ("hexpm", "tool", "publish:hexpm/tool")
     both, neither = (None, None), (Forbidden, Forbidden)
     for actor, package, expected in (  # the results for the levels maintainer and full
@@ -324,7 +324,7 @@ async def test_a_job_has_only_the_permissions_that_its_key_was_issued(view):
     assert principals.of_key(view, [row], NOW) is None  # its publisher acts for no owner
 
 
-async def test_the_permissions_that_an_owner_can_request(view):
+async def test_an_owner_can_request_only_valid_permissions(view):
     wanted = (
         *("repository:acme", "repository:deleted", "repository:acme/shop", "project:acme/Shop"),
         *("project:acme", "package:acme/core", "package:acme/new", "package:tool", "organization"),
@@ -362,7 +362,7 @@ async def test_the_permissions_that_an_owner_can_request(view):
         assert refusal(key_permissions.parse_requested, view, "user:root", invalid) is Invalid
 
 
-async def test_the_permissions_that_a_caller_can_grant(view):
+async def test_a_caller_can_grant_only_permissions_within_its_authority(view):
     for origin, owner, text, in_browser, is_allowed in (
         (OPERATOR, "user:root", "admin", False, True),
         (OPERATOR, "org:acme", "api", False, True),

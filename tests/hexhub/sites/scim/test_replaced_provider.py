@@ -185,7 +185,9 @@ async def test_only_a_report_of_the_member_confirms_it(inherited, report):
 
 
 @pytest.mark.parametrize("is_confirmed", [True, False])
-async def test_claimed_groups_of_unknown_origin(inherited, is_confirmed):
+async def test_pruning_retains_claimed_groups_only_after_a_sign_in_confirms_them(
+    inherited, is_confirmed
+):
     await inherited.sign_in("vera", "1", groups=["staff"])
     await inherited.drop_new_fields()
     if is_confirmed:
