@@ -4,8 +4,8 @@ from tests.hexhub.packages import package
 from tests.support.issuer import issuing_beside
 from tests.support.members import start
 from tests.upgrade import releases
-from tests.upgrade.test_mixed_access_control import send
-from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.api_requests import send
+from tests.upgrade.rolling import upgrade, wait_for_migration
 
 STATUS = "/api/packages/oak/releases/2.0.0/staged"
 
@@ -21,7 +21,7 @@ def check_job_keys(new, old):
             assert old.publish(package("oak", "1.1.0"), key).status == status
 
 
-@releases.previous_and(releases.SECOND)
+@releases.previous_and(releases.V0_1_0)
 def test_an_older_member_widens_no_key_and_leaves_no_stale_result(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     try:
