@@ -3,7 +3,7 @@
 import asyncio
 
 from cluster.transport.streams import FrameWriter
-from hexhub.sites.operator import storage
+from hexhub.sites.operator.maintenance import storage
 
 BYTES_PER_S = 50_000
 FRAME_S_MAX = 3.0

@@ -6,50 +6,55 @@ from collections.abc import Iterator
 from functools import cache
 
 from hexhub.http.routes import Route, Router
-from hexhub.sites.operator import (
+from hexhub.sites.operator import openapi, remote
+from hexhub.sites.operator.accounts import (
     access_review,
     accounts,
-    advisories,
+    identity,
+    invitations,
+    members,
+    networks,
+    scim,
+    sso,
+)
+from hexhub.sites.operator.automation import hub_config, webhooks
+from hexhub.sites.operator.framework import jobs
+from hexhub.sites.operator.imports import import_state, importing
+from hexhub.sites.operator.maintenance import (
     audit,
     backup,
-    ci_logins,
     cluster,
-    download_history,
     health,
-    hub_config,
-    identity,
-    import_state,
-    importing,
-    invitations,
-    jobs,
-    members,
-    mirror,
-    mirror_advisories,
-    mirror_transfer,
-    names,
-    networks,
     notices,
-    openapi,
-    package_export,
-    policies,
-    publishing,
-    quotas,
-    remote,
-    removals,
-    retention,
-    rules,
     scheduled_backups,
-    scim,
     settings,
-    signing_keys,
-    sources,
-    sso,
     storage,
     tables,
     trust_store,
-    trusted_publishing,
+)
+from hexhub.sites.operator.mirroring import (
+    mirror,
+    mirror_advisories,
+    mirror_transfer,
+    sources,
     upstreams,
-    webhooks,
+)
+from hexhub.sites.operator.packages import (
+    names,
+    package_export,
+    publishing,
+    quotas,
+    removals,
+    retention,
+)
+from hexhub.sites.operator.security import (
+    advisories,
+    ci_logins,
+    download_history,
+    policies,
+    rules,
+    signing_keys,
+    trusted_publishing,
 )
 
 SUBJECTS = (

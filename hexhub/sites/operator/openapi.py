@@ -23,9 +23,16 @@ from hexhub.formats.network.admin_requests import (
 )
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
-from hexhub.sites.operator import jobs, paging, shapes
-from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
-from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, json_response, spec_of
+from hexhub.sites.operator.framework import jobs, paging, shapes
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.framework.specs import (
+    BYTES,
+    JSON,
+    Spec,
+    is_required,
+    json_response,
+    spec_of,
+)
 
 _PERMISSIONS = {READ: scopes.ADMIN_READ, WRITE: scopes.ADMIN}
 _ERROR = {

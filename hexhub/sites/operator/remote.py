@@ -20,8 +20,8 @@ from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
 from hexhub.sites.operator import remote_execution
-from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, require_unrevoked
-from hexhub.sites.operator.specs import (
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, require_unrevoked
+from hexhub.sites.operator.framework.specs import (
     ECHOED_LENGTH_MAX,
     Spec,
     check_parameters,

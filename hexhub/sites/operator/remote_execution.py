@@ -17,7 +17,8 @@ from hexhub.formats.network.admin_requests import (
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
-from hexhub.sites.operator import cluster, command_jobs
+from hexhub.sites.operator.framework import command_jobs
+from hexhub.sites.operator.maintenance import cluster
 from hexhub.storage.backends import layers_of
 
 

@@ -27,10 +27,8 @@ from hexhub.formats.network import admin_requests
 from hexhub.http import forwarding
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator
-from hexhub.sites.operator import (
-    remote_execution,
-    scheduled_backups,
-)
+from hexhub.sites.operator import remote_execution
+from hexhub.sites.operator.maintenance import scheduled_backups
 from hexhub.tasks import jobs as job_runner
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub

@@ -12,7 +12,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.domain.core import cluster_version
 from hexhub.errors import Unavailable
 from hexhub.mirror.cache import cache_index
-from hexhub.sites.operator import mirror as mirror_routes
+from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.orphans import orphans

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from hexhub.cli.common.transport import error_message
-from hexhub.sites.operator import jobs, shapes, standard_names
+from hexhub.sites.operator.framework import jobs, shapes, standard_names
 from tests.hexhub.cli.commands import operated
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from hexhub.cli.framework.node import Options
 from hexhub.sites import operator
-from hexhub.sites.operator.specs import spec_of
+from hexhub.sites.operator.framework.specs import spec_of
 from tests.hexhub.cli.command_tree import ALL
 from tests.hexhub.cli.name_scene import HOSTED, MIRRORED, PACKAGES, scene as scene
 from tests.hexhub.grants import authorize_device, bearer, second_factor

@@ -22,7 +22,7 @@ from hexhub.formats.configuration import hub_config_file
 from hexhub.http import auth, otp
 from hexhub.http.routes import ADMIN_API
 from hexhub.schema import Job, Package, PendingOperation, Release, Retirement, Session, Token
-from hexhub.sites.operator import pipeline
+from hexhub.sites.operator.framework import pipeline
 from hexhub.sites.shared.configuration import hub_config as applying
 from tests.hexhub.packages import package
 

@@ -33,7 +33,7 @@ ELSEWHERE = {
     "sites/api/render.py": "shows them",
     "sites/api/deprecations.py": "tells a password from a key, to say what replaces it",
     "sites/api/testing.py": "hands on what a test asks for",
-    "sites/operator/accounts.py": "shows them",
+    "sites/operator/accounts/accounts.py": "shows them",
     "sites/web/admin/keys.py": "shows them",
     "sites/web/sign_in/device.py": "shows what a client asks for",
     "sites/web/orgs/organization.py": "shows them",

@@ -8,8 +8,9 @@ from aiohttp.web import Response
 from jsonschema import Draft202012Validator
 
 from hexhub.http.routes import ADMIN_API
-from hexhub.sites.operator import remote, shapes
-from hexhub.sites.operator.specs import spec_of
+from hexhub.sites.operator import remote
+from hexhub.sites.operator.framework import shapes
+from hexhub.sites.operator.framework.specs import spec_of
 
 
 @cache

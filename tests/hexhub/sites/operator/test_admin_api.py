@@ -10,8 +10,8 @@ import pytest
 from hexhub.domain.auth import job_keys
 from hexhub.schema import AuditRecord, Owner, Publisher
 from hexhub.sites import operator
-from hexhub.sites.operator.pipeline import LOCAL, READ
-from hexhub.sites.operator.specs import spec_of
+from hexhub.sites.operator.framework.pipeline import LOCAL, READ
+from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.tasks.webhooks_payloads import summarize
 from tests.hexhub import grants, hubs
 from tests.hexhub.packages import docs, package

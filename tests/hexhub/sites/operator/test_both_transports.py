@@ -7,8 +7,8 @@ import aiohttp
 from hexhub.local import control_socket
 from hexhub.schema import AuditRecord
 from hexhub.sites import operator
-from hexhub.sites.operator.pipeline import LOCAL
-from hexhub.sites.operator.specs import JSON, is_required, spec_of
+from hexhub.sites.operator.framework.pipeline import LOCAL
+from hexhub.sites.operator.framework.specs import JSON, is_required, spec_of
 from tests.hexhub.cli.commands import operated
 
 

@@ -1,0 +1,1 @@
+"""Operator routes for users, organizations, keys and sign-in."""

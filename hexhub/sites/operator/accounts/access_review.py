@@ -1,0 +1,56 @@
+"""Access reviews for `hexhub user access` and `hexhub doctor`."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from aiohttp.web import StreamResponse
+
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.shared.accounts import access_review
+
+routes = Routes(operator_pipeline)
+
+GRANT = """{kind: str, organization: str, name: str, created_by: str, created_at: time,
+    command: str}"""
+OWNERSHIP = "{package: str, username: str, level: str, command: str}"
+
+
+@routes.get("/users/{name}/access", allow=READ)
+@Spec(
+    returns=(
+        """{username: str, state: str, admin: bool, organizations: [{name: str, role: str,
+    groups: [str]}], packages: [{name: str, level: str, through=owning_organization: str|null,
+    command: str|null}], keys: [{name: str, permissions: [str], last_used_at: time|null,
+    expires_at: time|null}], sessions: [{kind: str, name: str|null, expires_at: time}],
+    approvals: array}""",
+        {"grants": [GRANT]},
+    )
+)
+async def user_access(call: Call) -> object:
+    """Everything that a user can reach or has granted."""
+    return await access_review.of_user(call, call.path["name"])
+
+
+@routes.get("/packages/review", allow=READ)
+@Spec(
+    returns=[
+        ("{organization: str, packages: [str], rules: [str]}", {"non_member_owners": [OWNERSHIP]})
+    ],
+    paginated=True,
+)
+async def packages_to_review(call: Call) -> StreamResponse:
+    """List each organization's public packages, their rules and their non-member owners."""
+    return list_response(call, await access_review.of_public_packages(call))
+
+
+@routes.get("/grants/review", allow=READ)
+@Spec(returns=[(GRANT, "{reason: str}")], paginated=True)
+async def grants_to_review(call: Call) -> StreamResponse:
+    """List the keys and other grants that their creator is no longer permitted to create."""
+    found = await access_review.concerns(call)
+    return list_response(call, [asdict(each.grant) | {"reason": each.reason} for each in found])

@@ -1,0 +1,347 @@
+"""Operator routes for accounts, API keys and organizations."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from datetime import datetime, timedelta
+from typing import Literal
+
+from aiohttp.web import StreamResponse
+
+from cluster import View
+from hexhub.domain.accounts import (
+    emails,
+    organization_keys,
+    organizations,
+    suspension,
+    two_factor,
+    users,
+)
+from hexhub.domain.accounts.missing_admins import HUB
+from hexhub.domain.auth import keys
+from hexhub.domain.core import validation
+from hexhub.domain.core.credential_sources import identity_of_key
+from hexhub.domain.sso import managed_accounts
+from hexhub.errors import Invalid
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Key, KeyUse, Organization, User
+from hexhub.sites.operator.framework.paging import list_response, table_response
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.shapes import MATCH
+from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.shared.accounts import account_emails, key_warnings
+from hexhub.tasks import missing_administrators
+
+routes = Routes(operator_pipeline)
+
+USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
+    disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
+KEY = """{name: str, identity: str, permissions: [str], made_by=created_by: str|null,
+    revoke_at: time|null, created_at: time, used_at: time|null}"""
+RequestedPermission = dict[Literal["domain", "resource"], str | None]
+
+
+def _user(user: User) -> dict[str, object]:
+    return {
+        "username": user.username,
+        "email": user.primary.address if user.primary else None,
+        "email_verified": user.verified,
+        "admin": user.admin,
+        "disabled": user.disabled,
+        "suspended_by": user.suspended_by,
+        "password": user.password_hash is not None,
+        "created_at": user.created_at,
+    }
+
+
+@routes.post("/users", allow=WRITE)
+@Spec(returns={"user": USER, "link": "str|null", "link_signs_in": "bool"}, status=201)
+async def create_user(
+    call: Call, *, name: str, email: str, password: str | None, admin: bool
+) -> object:
+    """Create a verified account; without a password, with a link to set one."""
+    hub = call.hub
+    user = await hub.store.transact(
+        users.create,
+        operator_origin(call),
+        name,
+        email,
+        await _hash_password(call, password),
+        call.now,
+        verified=True,
+        admin=admin,
+    )
+    link = (
+        None
+        if user.password_hash
+        else await account_emails.password_link(call, operator_origin(call), user.username)
+    )
+    signs_in = link is not None and not hub.password_sign_in
+    return {"user": _user(user), "link": link, "link_signs_in": signs_in}
+
+
+@routes.get("/users", allow=READ)
+@Spec(returns=[(USER, "{two_factor: bool}")], query={"after": str | None}, paginated=True)
+async def list_users(call: Call) -> StreamResponse:
+    """Every account."""
+    return await table_response(call, User, _listed_user)
+
+
+def _listed_user(view: View, user: User) -> dict[str, object]:
+    return _user(user) | {"two_factor": two_factor.enabled(view, user.username) is not None}
+
+
+@routes.post("/users/{name}/password", allow=WRITE)
+@Spec(returns={"user~": USER, "link": "str|null"})
+async def set_password(call: Call, *, password: str | None) -> object:
+    """Set a password, or create a link to set one."""
+    hub, name = call.hub, call.path["name"]
+    hashed = await _hash_password(call, password)
+    if hashed is None:
+        return {"link": await account_emails.password_link(call, operator_origin(call), name)}
+    user = await hub.store.transact(
+        users.set_password, operator_origin(call), name, hashed, call.now
+    )
+    return {"user": _user(user), "link": None}
+
+
+@routes.post("/users/{name}/verify-email", allow=WRITE)
+@Spec(returns="{username: str, email: str, verified: bool}")
+async def verify_email(call: Call, *, email: str | None) -> object:
+    """Mark an email address as verified: `email`, or the primary one."""
+    name = call.path["name"]
+    address = await call.hub.store.transact(
+        emails.mark_verified, operator_origin(call), name, email, call.now, proven=True
+    )
+    return {"username": name, "email": address, "verified": True}
+
+
+@routes.post("/users/{name}/disable", allow=WRITE)
+@Spec(returns={"user": USER})
+async def disable_user(call: Call) -> object:
+    """Disable an account and revoke its keys."""
+    user = await call.hub.store.transact(
+        users.disable, operator_origin(call), call.path["name"], call.now
+    )
+    return {"user": _user(user)}
+
+
+@routes.post("/users/{name}/enable", allow=WRITE)
+@Spec(returns={"user": USER})
+async def enable_user(call: Call) -> object:
+    """Enable an account again."""
+    user = await call.hub.store.transact(
+        users.enable, operator_origin(call), call.path["name"], call.now
+    )
+    return {"user": _user(user)}
+
+
+@routes.post("/users/{name}/suspend", allow=WRITE)
+@Spec(returns={"user": USER})
+async def suspend_user(call: Call) -> object:
+    """Suspend an account and its keys."""
+    user = await call.hub.store.transact(
+        suspension.suspend, operator_origin(call), call.path["name"], call.now
+    )
+    return {"user": _user(user)}
+
+
+@routes.post("/users/{name}/resume", allow=WRITE)
+@Spec(returns={"user": USER})
+async def resume_user(call: Call) -> object:
+    """Resume a suspended account and its keys."""
+    user = await call.hub.store.transact(
+        managed_accounts.resume, operator_origin(call), call.path["name"], call.now
+    )
+    return {"user": _user(user)}
+
+
+@routes.post("/users/{name}/admin", allow=WRITE)
+@Spec(returns={"user": USER})
+async def set_admin(call: Call, *, admin: bool = True) -> object:
+    """Grant or revoke the hub administrator role."""
+    user = await call.hub.store.transact(
+        users.set_admin, operator_origin(call), call.path["name"], admin, call.now
+    )
+    return {"user": _user(user)}
+
+
+async def _hash_password(call: Call, password: str | None) -> str | None:
+    if password is None:
+        return None
+    validation.check({"password": validation.password(password)})
+    return await call.hub.auth.passwords.hash(password)
+
+
+def _owner(view: View, user: str | None, org: str | None) -> str:
+    """`user:NAME` or `org:NAME` from the fields `user` or `org`."""
+    if org:
+        return f"org:{organizations.find(view, org).name}"
+    if user:
+        return f"user:{users.find(view, user).username}"
+    raise Invalid({"user": "specify the key's owner: a user or an organization"})
+
+
+def _key(view: View, key: Key) -> dict[str, object]:
+    use = view.get(KeyUse, key.lookup)
+    return {
+        "name": key.name,
+        "identity": identity_of_key(key),
+        "permissions": [
+            f"{p.domain}:{p.resource}" if p.resource else p.domain for p in key.permissions
+        ],
+        "made_by": key.made_by or None,
+        "revoke_at": key.revoke_at,
+        "created_at": key.created_at,
+        "used_at": use.used_at if use else None,
+    }
+
+
+@routes.post("/keys", allow=WRITE)
+@Spec(returns={"key": KEY, "secret": "str", "warnings": "[str]"}, status=201, may_be_empty=("org",))
+async def create_key(
+    call: Call,
+    *,
+    name: str,
+    user: str | None,
+    org: str | None,
+    permissions: list[RequestedPermission] | None,
+    expires_s: int | None,
+) -> object:
+    """Create a key; only this response contains its secret."""
+    hub = call.hub
+    with hub.store.view() as view:
+        owner = _owner(view, user, org)
+    secret = hub.new_secret()
+    key = await hub.store.transact(
+        keys.create,
+        operator_origin(call),
+        owner,
+        name,
+        permissions,
+        _expiry_time(call.now, expires_s),
+        hub.secret_hash(secret),
+        call.now,
+    )
+    warnings = key_warnings.renamed(name, key) + await key_warnings.missing_dependencies(hub, key)
+    with hub.store.view() as view:
+        return {"key": _key(view, key), "secret": secret, "warnings": warnings}
+
+
+def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
+    if good_for_s is None:
+        return None
+    try:
+        return now + timedelta(seconds=good_for_s)
+    except OverflowError:
+        raise Invalid({"expires": "is too far in the future"}) from None
+
+
+@routes.get("/keys", allow=READ)
+@Spec(returns=[KEY], paginated=True)
+async def list_keys(
+    call: Call, *, user: Query[str | None], org: Query[str | None]
+) -> StreamResponse:
+    """List an owner's active keys."""
+    with call.hub.store.view() as view:
+        owner = _owner(view, user, org)
+        return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
+
+
+@routes.delete("/keys/{name}", allow=WRITE)
+@Spec(returns=({"key": KEY}, MATCH), may_be_empty=("org",))
+async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
+    """Revoke a key. `suggestions` names its namesakes that still work."""
+    with call.hub.store.view() as view:
+        owner = _owner(view, user, org)
+    key = await call.hub.store.transact(
+        keys.revoke, operator_origin(call), owner, call.path["name"], call.now
+    )
+    match = await key_warnings.describe_revocation(call.hub, key)
+    with call.hub.store.view() as view:
+        return {"key": _key(view, key)} | asdict(match)
+
+
+@routes.post("/keys/{name}/permissions", allow=WRITE)
+@Spec(returns={"key": KEY, "warnings": "[str]"}, may_be_empty=("org",))
+async def change_permissions(
+    call: Call,
+    *,
+    user: str | None,
+    org: str | None,
+    permission: RequestedPermission,
+    remove: bool,
+) -> object:
+    """Grant a key another permission, or remove one (`remove`)."""
+    hub = call.hub
+    with hub.store.view() as view:
+        owner = _owner(view, user, org)
+    change = keys.withdraw if remove else keys.grant
+    key = await hub.store.transact(
+        change, operator_origin(call), owner, call.path["name"], permission, call.now
+    )
+    warnings = await key_warnings.missing_dependencies(hub, key)
+    if remove:
+        warnings += (await key_warnings.describe_revocation(hub, key)).warnings
+    with hub.store.view() as view:
+        return {"key": _key(view, key), "warnings": warnings}
+
+
+@routes.get("/keys/narrowed", allow=READ)
+@Spec(returns="[{organization: str, name: str, allow_again=restore_command: str}]", paginated=True)
+async def narrowed_keys(call: Call) -> StreamResponse:
+    """List organization keys that lost administrative access in an upgrade."""
+    with call.hub.store.view() as view:
+        return list_response(
+            call,
+            [
+                {
+                    "organization": key.owner.partition(":")[2],
+                    "name": key.name,
+                    "allow_again": organization_keys.grant_command(key),
+                }
+                for key in organization_keys.narrowed_keys(view, call.now)
+            ],
+        )
+
+
+@routes.post("/orgs", allow=WRITE)
+@Spec(returns="{name: str}", status=201)
+async def create_organization(call: Call, *, name: str, admin: str) -> object:
+    """Create an organization with its private repository."""
+    organization = await call.hub.store.transact(
+        organizations.create, operator_origin(call), name, admin, call.now
+    )
+    return {"name": organization.name}
+
+
+@routes.get("/orgs", allow=READ)
+@Spec(
+    returns="[{name: str, members: {'*': str}, created_at: time}]",
+    query={"after": str | None},
+    paginated=True,
+)
+async def list_organizations(call: Call) -> StreamResponse:
+    """Every organization with its members."""
+    return await table_response(call, Organization, _organization)
+
+
+def _organization(view: View, row: Organization) -> dict[str, object]:
+    members = organizations.members(view, row.name)
+    return {"name": row.name, "members": members, "created_at": row.created_at}
+
+
+@routes.get("/unattended", allow=READ)
+@Spec(returns="[{name: str, hub: bool}]", paginated=True)
+async def without_administrators(call: Call) -> StreamResponse:
+    """List the organizations, and the hub itself, that have no active administrator."""
+    found = await missing_administrators.find(call.hub.store)
+    return list_response(call, [{"name": name, "hub": name == HUB} for name in found])
+
+
+@routes.get("/public-key", allow=READ)
+@Spec(returns="{pem: str, fingerprint: str}")
+async def public_key(call: Call) -> object:
+    """The hub's key and fingerprint."""
+    return {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}

@@ -1,0 +1,1 @@
+"""Operator routes for hub.yaml and webhooks."""

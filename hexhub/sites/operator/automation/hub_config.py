@@ -1,0 +1,75 @@
+"""Operator routes for configuration as code."""
+
+from __future__ import annotations
+
+import re
+
+from msgspec.structs import replace
+
+from hexhub.domain.hub_config import config_items, hub_config
+from hexhub.formats.configuration.hub_config_file import HubFile
+from hexhub.http import responses
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.shared.configuration.hub_config import (
+    apply as apply_files,
+    export_config,
+    warn_of_exclusions,
+)
+
+routes = Routes(operator_pipeline)
+
+EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
+
+
+@routes.get("/setup", allow=WRITE)
+@Spec(returns="object")
+async def export(call: Call) -> object:
+    """Export the hub's configuration, which can contain full webhook URLs."""
+    await warn_of_exclusions(call)
+    file = await export_config(call.hub)
+    if EARLIER_CLI.match(call.user_agent) and (reduced := _for_earlier_cli(file)) != file:
+        omitted = "warning: this export omits allowed names or a removed issuer: upgrade the CLI"
+        responses.prepend_message(call, omitted)
+        file = reduced
+    return file
+
+
+def _for_earlier_cli(file: HubFile) -> HubFile:
+    """A CLI before 0.5.0 fails on the keys that it does not know."""
+    organizations = file.organizations and {
+        name: each and replace(each, allowed_names=None)
+        for name, each in file.organizations.items()
+    }
+    return replace(file, organizations=organizations, allowed_names=None, removed_issuers=None)
+
+
+@routes.put("/setup", allow=WRITE)
+@Spec(
+    returns="""[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str],
+    suggestions~: [str], warnings~: [str]}]"""
+)
+async def apply(
+    call: Call, *, files: list[dict[str, object]], prune: bool, dry_run: bool
+) -> object:
+    """Apply `files`, or only list the changes if `dry_run` (or `plan`) is set."""
+    changes, _ = await apply_files(
+        call.hub,
+        operator_origin(call),
+        map(config_items.to_hub_file, files),
+        call.now,
+        prune=prune,
+        plan=dry_run,
+    )
+    return list(map(hub_config.serialize_change, changes))
+
+
+@routes.get("/setup/file", allow=READ)
+@Spec(returns="object|null")
+async def file_status(call: Call) -> object:
+    """Return the status of the HEXHUB_APPLY file, or null if none is configured."""
+    of = call.hub.config_file
+    value = {"path": str(of.path), "state": of.state, "level": of.level}
+    return value if of.path else None

@@ -1,0 +1,1 @@
+"""The pipeline, declarations, paging and jobs that all operator routes use."""

@@ -1,0 +1,85 @@
+"""The JSON request pipeline for operator routes.
+
+Any process that can open the control socket has full access. `remote.py` enforces each route's
+access level in the admin API.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+from aiohttp.web import StreamResponse
+
+from cluster import ClusterError
+from hexhub.domain.accounts import continued_access, permissions
+from hexhub.domain.core import audit
+from hexhub.errors import HubError, NotFound, Unauthenticated
+from hexhub.formats.network.admin_requests import Scope, behavior_of
+from hexhub.http import responses
+from hexhub.http.call import Call
+from hexhub.http.routes import ADMIN_API, Access, Handler
+from hexhub.sites.operator.framework.error_details import explain_error
+from hexhub.sites.operator.framework.specs import check_parameters
+from hexhub.sites.operator.framework.suggestions import add_suggestions
+
+READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
+"""The route changes nothing, and returns no secret and no package content."""
+WRITE = Access("a hub administrator with admin", credentials=True, operator=True)
+LOCAL = Access("the owner of the data directory", credentials=True, operator=True)
+"""The admin API refuses the route."""
+
+
+def is_remote(call: Call) -> bool:
+    """Whether the request came through the admin API instead of the control socket."""
+    return call.route.pattern.startswith(ADMIN_API)
+
+
+def operator_origin(call: Call) -> audit.Origin:
+    """Return an origin with operator authority, which names the user of a remote request."""
+    return replace(call.origin, operator=True) if is_remote(call) else audit.OPERATOR
+
+
+def require_unrevoked(call: Call) -> None:
+    """Raise Unauthenticated or Forbidden if a remote caller lost access during a transfer."""
+    if not is_remote(call):
+        return
+    write = call.route.allow is not READ
+    is_permitted = partial(permissions.still_administers, write=write)
+    by, credential = call.origin.by, continued_access.reference(call.actor)
+    with call.hub.store.view() as view:
+        loss = continued_access.find_loss(view, by, credential, is_permitted, call.hub.now())
+    if loss is continued_access.Loss.CREDENTIAL:
+        raise Unauthenticated("The credential was revoked during the request.")
+    if loss is continued_access.Loss.PERMISSION:
+        raise permissions.admin_required(write=write)
+
+
+async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Run the handler and return errors in the API's JSON format, with added detail."""
+    try:
+        # The admin API validates before it starts a job, and catches up to check the credential.
+        if not is_remote(call):
+            check_parameters(call)
+            if call.hub.node.replica and _changes_tables(call):
+                # A transaction that finds nothing to change is not validated against the log.
+                await call.hub.store.barrier()
+        return await handler(call)
+    except (HubError, ClusterError) as error:
+        detailed = explain_error(call, error) if isinstance(error, HubError) else error
+        if isinstance(detailed, NotFound):
+            detailed = await add_suggestions(
+                call, call.route.pattern.removeprefix(ADMIN_API), detailed
+            )
+        return responses.error_object(call, detailed, "json")
+
+
+def _changes_tables(call: Call) -> bool:
+    """Whether the route needs a leader. The mirror and node-specific routes work without one."""
+    route = call.route
+    return (
+        route.allow is WRITE
+        and route.method != "GET"
+        and not route.pattern.startswith("/mirror/")
+        and behavior_of(route.method, route.pattern).scope is Scope.CLUSTER
+    )

@@ -1,0 +1,76 @@
+"""A compact notation for the JSON responses of operator routes, and its conversion to JSON Schema.
+
+`[T]` is an array, `{name: T}` an object, `{'*': T}` a map, and `a|b` either type. The field `name~`
+may be absent. The field `old=new` is deprecated: handlers return `old`, which released clients
+read, and `standard_names` adds `new`.
+
+A string is read as YAML. Python's lists and dicts compose shared shapes, and a tuple is one object
+with the fields of all its items. The tests validate every response that they receive.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, TypeAlias
+
+import yaml
+
+from hexhub.sites.operator.framework.standard_names import Aliases
+
+Shape: TypeAlias = "str | list[Any] | Mapping[str, Any] | tuple[Shape, ...]"
+
+MATCH = "{matched: [str], suggestions: [str], warnings: [str]}"
+"""The fields of `typed_names.Match`."""
+
+_TYPES = {"str": "string", "time": "string", "int": "integer", "float": "number", "bool": "boolean"}
+
+
+def to_schema(shape: Shape, *, closed: bool = False) -> dict[str, Any]:
+    """Return the JSON Schema of a shape. `closed` rejects undeclared fields."""
+    match parsed := _parse(shape):
+        case "any":
+            return {}
+        case str():
+            names = parsed.split("|")
+            types = [_TYPES.get(name, name) for name in names]
+            schema = {"type": types if len(types) > 1 else types[0]}
+            return schema | ({"format": "date-time"} if "time" in names else {})
+        case [item]:
+            return {"type": "array", "items": to_schema(item, closed=closed)}
+        case {"*": value}:
+            return {"type": "object", "additionalProperties": to_schema(value, closed=closed)}
+    properties: dict[str, dict[str, Any]] = {}
+    required: list[str] = []
+    for name, alias, is_optional, value in _fields(parsed):
+        properties[name] = to_schema(value, closed=closed)
+        if alias:
+            properties[alias] = dict(properties[name])
+            note = f"Use `{alias}`, which has the same value."
+            properties[name] |= {"deprecated": True, "description": note}
+        if not is_optional:
+            required += filter(None, (name, alias))
+    rest = {"additionalProperties": False} if closed else {}
+    return {"type": "object", "properties": properties, "required": required, **rest}
+
+
+def aliases_of(shape: Shape) -> Aliases:
+    """Return the deprecated fields of a shape, with their standard names."""
+    match parsed := _parse(shape):
+        case str():
+            return {}
+        case [item]:
+            return aliases_of(item)
+    found = {name: alias or aliases_of(value) for name, alias, _, value in _fields(parsed)}
+    return {name: alias for name, alias in found.items() if alias}
+
+
+def _parse(shape: Shape) -> Any:
+    if isinstance(shape, tuple):
+        return {key: value for part in shape for key, value in _parse(part).items()}
+    return yaml.safe_load(shape) if isinstance(shape, str) and shape[0] in "[{" else shape
+
+
+def _fields(shape: Mapping[str, Shape]) -> Iterator[tuple[str, str, bool, Shape]]:
+    for key, value in shape.items():
+        name, _, alias = key.rstrip("~").partition("=")
+        yield name, alias, key.endswith("~"), value

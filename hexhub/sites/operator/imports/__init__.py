@@ -1,0 +1,1 @@
+"""Operator routes that import packages from another registry."""

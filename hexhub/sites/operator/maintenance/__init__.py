@@ -1,0 +1,1 @@
+"""Operator routes for nodes, the cluster, storage and backups."""

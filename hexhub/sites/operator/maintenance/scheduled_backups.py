@@ -1,0 +1,122 @@
+"""Operator routes for the configured backup destination. A request can never name another one."""
+
+from __future__ import annotations
+
+from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.ownership import DESTINATION, describe_problem
+from hexhub.backup.schedule import IncompleteBackup, require_schedule
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.operations import backups
+from hexhub.errors import MemberTooOld, StorageFull, Unavailable
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.shared.operations import takeovers
+from hexhub.storage.ownership import require_claimable
+
+routes = Routes(operator_pipeline)
+
+
+@routes.get("/backups", allow=READ)
+@Spec(
+    returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
+    created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
+    latest_result: object|null, latest_node: str|null, tables_only: bool}"""
+)
+async def list_backups(call: Call) -> object:
+    """List the scheduled backups, newest first, with the latest result on any node."""
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    with hub.store.view() as view:  # first, so that the listing includes the latest result's file
+        outcomes = backups.outcomes(view)
+    latest_node = max(outcomes, key=lambda name: outcomes[name].at, default=None)
+    try:
+        entries = await schedule.entries()
+    except OSError as error:
+        raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
+    try:
+        problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+    except OSError as error:  # a full or read-only directory can still be listed
+        problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
+    with hub.store.view() as view:
+        if schedule.incremental and not problem:
+            try:  # an older leader treats the URL as a directory, and reports success
+                cluster_version.require(view, "0.3.0", "scheduled backups to S3")
+            except MemberTooOld as error:
+                problem = str(error)
+    return {
+        "location": schedule.location,
+        "node": hub.node.settings.name,
+        "interval_seconds": int(schedule.every.total_seconds()),
+        "backups": [entry.as_json() for entry in reversed(entries)],
+        "problem": problem,
+        "latest_result": outcomes[latest_node] if latest_node else None,
+        "latest_node": latest_node,
+        "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,
+    }
+
+
+@routes.post("/backups", allow=WRITE)
+@Spec(
+    returns="""{location: str, node: str, name: str, complete: bool, bytes: int|null,
+    warning: str|null}"""
+)
+async def run_backup(call: Call, *, rescan: bool) -> object:
+    """Create a backup at the configured destination now. `rescan` lists the bucket again."""
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    node = hub.node.settings.name
+    details = {"about": node, "node": node}
+    await hub.store.transact(
+        audit.record, operator_origin(call), "backup.create", details, call.now
+    )
+    result: dict[str, object] = {"location": schedule.location, "node": node}
+    try:
+        outcome = await schedule.run(hub.backup_source(), rescan=rescan)
+    except IncompleteBackup as error:
+        result |= {"name": error.name, "complete": False, "bytes": None, "warning": str(error)}
+    except StorageFull as error:  # the same status as for a full disk
+        raise Unavailable(f"backup failed: {error}") from None
+    except OSError as error:
+        raise Unavailable(f"backup failed: {error.strerror or error}") from None
+    else:
+        result |= {"name": outcome.file, "complete": True}
+        result |= {"bytes": outcome.size, "warning": outcome.warning}
+    return result
+
+
+@routes.post("/backups/claim", allow=WRITE)
+@Spec(
+    returns="""{location: str, cluster: str, claimed: bool, displaced: [object], ownership: str,
+    needs_restore: bool}"""
+)
+async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
+    """Make this cluster the owner of its backup destination, and report the displaced clusters.
+
+    A hub without releases needs `force` to claim existing backups.
+    """
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    source = hub.backup_source()
+    cluster = hub.node.status().cluster
+    await hub.store.barrier()  # a partitioned node may have been removed from its cluster
+    if not hub.state.is_superseded:
+        schedule.ownership(source).require_member()
+    try:
+        before = await schedule.read_ownership(source)
+        displaced = before.displaced(cluster)
+        if not dry_run:
+            require_claimable(before, DESTINATION, force=force)
+            # Recorded first: a claim allows deletion, so it must never take effect without a record.
+            names = ", ".join(sorted(each.cluster for each in displaced))
+            details = {"about": schedule.location, "displaced": names}
+            await takeovers.record_claim(hub, operator_origin(call), "backup.claim", details)
+            await schedule.claim(source, force=force)
+    except OSError as error:
+        raise Unavailable(f"cannot access {schedule.location}: {error.strerror}") from None
+    return {
+        "location": schedule.location,
+        "cluster": cluster,
+        "claimed": not dry_run,
+        "displaced": displaced,
+        "ownership": before.state,
+        "needs_restore": before.needs_restore,
+    }

@@ -1,0 +1,231 @@
+"""Operator routes for object storage: ownership, garbage collection, verification, migration."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Literal
+
+import msgspec
+from aiohttp.web import StreamResponse
+
+from cluster import ClusterError
+from hexhub import membership
+from hexhub.derived import table_scans
+from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
+from hexhub.http.blobs import Streamed
+from hexhub.http.call import Call
+from hexhub.http.routes import Handler, Routes
+from hexhub.hub import Hub
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.shared.membership import storage_sharing
+from hexhub.sites.shared.operations import takeovers
+from hexhub.storage.ownership import require_claimable
+from hexhub.tasks.garbage_collection import GRACE_S
+from hexhub.tasks.storage_integrity import IntegrityReport
+from hexhub.tasks.storage_migration import Status, StorageMigration
+
+GRACE_MIN_S = 3600
+GRACE_MAX_S = 50 * 365 * 24 * 3600
+LISTED_MAX = 1000
+PROGRESS_EVERY_S = 0.25
+
+
+async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Report a file system error as 503 with its cause."""
+
+    async def handle(call: Call) -> StreamResponse:
+        try:
+            return await handler(call)
+        except OSError as error:
+            raise Unavailable(f"the storage cannot be accessed: {error}") from error
+
+    return await operator_pipeline(call, handle)
+
+
+routes = Routes(_pipeline)
+
+MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
+STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
+    problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
+    damaged: int, missing: int}"""
+
+
+@routes.get("/storage", allow=READ)
+@Spec(
+    returns="""{objects: int, bytes: int, pointed_to=referenced: int, unreferenced: int,
+    unreferenced_bytes: int, damaged: int, missing: int, behind=pending_objects: int}"""
+)
+async def stats(call: Call) -> object:
+    """Number and size of all stored objects, and of the unused ones."""
+    hub = call.hub
+    keep = await table_scans.referenced_objects(hub.store, settle_s=0)
+    count = size = stray = stray_size = 0
+    async for checksum, each, _ in hub.storage.names():
+        count, size = count + 1, size + each
+        if checksum not in keep:
+            stray, stray_size = stray + 1, stray_size + each
+    return {
+        "objects": count,
+        "bytes": size,
+        "pointed_to": len(keep),
+        "unreferenced": stray,
+        "unreferenced_bytes": stray_size,
+        "damaged": hub.storage.damaged,
+        "missing": hub.storage.damage.missing,
+        "behind": hub.storage.behind,
+    }
+
+
+@routes.post("/storage/sweep", allow=WRITE)
+@Spec(
+    returns="""{deleted~: int, would_delete~: int, objects~: [{object: str, bytes: int,
+    at: time}], skipped: str|null}""",
+    audit=True,
+)
+async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> object:
+    """Delete unused objects older than `older_than_s`; `dry_run` only lists them."""
+    hub = call.hub
+    older = GRACE_S if older_than_s is None else older_than_s
+    if older < GRACE_MIN_S:
+        raise BadRequest(f"older_than_s: must be at least {GRACE_MIN_S} seconds (one hour)")
+    older, collector = min(older, GRACE_MAX_S), hub.files.collector
+    if not dry_run:
+        deleted = await collector.sweep(older)
+        return {"deleted": deleted, "skipped": None if deleted else collector.skip_reason()}
+    problem = (await collector.ownership.refresh()).problem
+    garbage = [] if problem else (await collector.plan(older)).garbage
+    listed = [
+        {"object": checksum.hex(), "bytes": size, "at": modified.isoformat()}
+        for checksum, size, modified in garbage[:LISTED_MAX]
+    ]
+    return {"would_delete": len(garbage), "objects": listed, "skipped": problem}
+
+
+@routes.get("/storage/status", allow=READ)
+@Spec(returns=STORAGE)
+async def status(call: Call) -> object:
+    """The owner of the storage, other writers, and known damage."""
+    await call.hub.files.collector.ownership.refresh()
+    return _status(call.hub)
+
+
+@routes.post("/storage/claim", allow=WRITE)
+@Spec(returns=(STORAGE, "{claimed: bool, displaced: [object]}"))
+async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
+    """Make this cluster the owner of the object storage, and report the displaced clusters.
+
+    `dry_run` only reports the effect. A hub without releases needs `force` for existing objects.
+    """
+    hub = call.hub
+    ownership = hub.files.collector.ownership
+    await hub.store.barrier()  # a partitioned node may have been removed from its cluster
+    before = await ownership.refresh()
+    displaced = before.displaced(ownership.cluster)
+    if not dry_run:
+        if not hub.state.is_superseded:
+            ownership.require_member()
+        require_claimable(before, "the storage", force=force)
+        # Recorded first: a claim allows deletion, so it must never take effect without a record.
+        names = ", ".join(sorted(each.cluster for each in displaced))
+        details = {"node": hub.node.settings.name, "displaced": names}
+        await takeovers.record_claim(hub, operator_origin(call), "storage.claim", details)
+        await ownership.claim(force=force)
+    return _status(hub) | {"claimed": not dry_run, "displaced": displaced}
+
+
+def _status(hub: Hub) -> dict[str, object]:
+    ownership = hub.files.collector.ownership
+    return {
+        "cluster": ownership.cluster,
+        "ownership": ownership.status.state,
+        "owner": ownership.status.owner,
+        "other_writers": ownership.status.other_writers,
+        "problem": ownership.status.problem,
+        "needs_restore": ownership.status.needs_restore,
+        "diverged": ownership.status.diverged,
+        "detached": ownership.status.detached,
+        "halted": hub.files.collector.halted,
+        "damaged": len(hub.storage.damage),
+        "missing": hub.storage.damage.missing,
+    }
+
+
+@routes.get("/storage/sharing", allow=READ)
+@Spec(returns="{sharing: str, problem: str|null, migration: str, members: [object]}")
+async def sharing(call: Call) -> object:
+    """Test whether each member shares this node's storage."""
+    return await storage_sharing.verify(call.hub)
+
+
+@routes.get("/storage/migration", allow=READ)
+@Spec(returns=MIGRATION)
+async def migration_status(call: Call) -> object:
+    """The state of the migration between local and S3 storage, and each member's storage."""
+    migration = call.hub.files.migration
+    if migration is None:
+        return Status(members={call.hub.node.settings.name: None})
+    return await migration.status()
+
+
+@routes.post("/storage/migration/start", allow=WRITE)
+@Spec(returns=MIGRATION)
+async def start_migration(call: Call, *, to: Literal["local", "s3"]) -> StreamResponse:
+    """Write to both local and S3 storage, and copy the existing objects in the background."""
+    await _migration(call.hub).start(operator_origin(call), to, call.now)
+    return await migration_status(call)
+
+
+@routes.post("/storage/migration/finish", allow=WRITE)
+@Spec(returns=MIGRATION)
+async def finish_migration(call: Call, *, force: bool) -> StreamResponse:
+    """Verify the new storage in the background, then stop writing to the old one."""
+    await _migration(call.hub).end(operator_origin(call), call.now, cancel=False, force=force)
+    return await migration_status(call)
+
+
+@routes.post("/storage/migration/cancel", allow=WRITE)
+@Spec(returns=MIGRATION)
+async def cancel_migration(call: Call, *, force: bool) -> StreamResponse:
+    """Verify the old storage in the background, then stop writing to the new one."""
+    await _migration(call.hub).end(operator_origin(call), call.now, cancel=True, force=force)
+    return await migration_status(call)
+
+
+def _migration(hub: Hub) -> StorageMigration:
+    if hub.files.migration is None or membership.has_departed(hub.node):
+        raise StateConflict("this node is not a cluster member: use `hexhub storage migrate`")
+    if not hub.state.is_active:
+        raise StateConflict(f"{hub.state.current.reason}: {hub.state.current.next_step}")
+    return hub.files.migration
+
+
+@routes.post("/storage/verify", allow=WRITE)
+@Spec(audit=True, produces="application/x-ndjson")
+async def verify(call: Call, *, deep: bool, repair: bool) -> StreamResponse:
+    """Verify every referenced object. Streams JSON lines: progress, then `result` or `error`."""
+    await call.hub.store.barrier()  # stale tables would leave the newest objects unchecked
+    lines = _verification(call.hub, deep=deep, repair=repair)
+    return Streamed(200, {"Content-Type": "application/x-ndjson"}, lines)
+
+
+async def _verification(hub: Hub, *, deep: bool, repair: bool) -> AsyncIterator[bytes]:
+    report = IntegrityReport()
+    task = asyncio.create_task(hub.files.integrity.verify(report, deep=deep, repair=repair))
+    try:
+        while not task.done():
+            yield _line(checked=report.checked, total=report.total, repaired=len(report.repaired))
+            await asyncio.wait([task], timeout=PROGRESS_EVERY_S)
+        task.result()
+    except (HubError, ClusterError, OSError) as error:
+        yield _line(error=str(error))
+    else:
+        yield _line(result=report)
+    finally:
+        task.cancel()
+
+
+def _line(**fields: object) -> bytes:
+    return msgspec.json.encode(fields) + b"\n"

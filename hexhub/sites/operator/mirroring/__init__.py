@@ -1,0 +1,1 @@
+"""Operator routes for the mirror, its upstreams and allowed sources."""

@@ -1,0 +1,299 @@
+"""Operator routes for the mirror cache: list, read, verify and evict."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from dataclasses import asdict
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.accounts import viewers
+from hexhub.domain.core.typed_names import split_package
+from hexhub.errors import (
+    BadUpstreamResponse,
+    HubError,
+    Invalid,
+    NotFound,
+    StateConflict,
+    Unavailable,
+)
+from hexhub.http import blobs
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.operations import trust_report
+from hexhub.mirror.signatures.trust import (
+    is_tls_only,
+)
+from hexhub.schema import PUBLIC, CachedFile
+from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.configuration import upstreams
+
+routes = Routes(operator_pipeline)
+
+CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
+    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool}"""
+
+EVICTED_AT_ONCE = 1000
+FILE_RESULT = "{path: str, status: str, why=reason: str}"
+UPSTREAM = {"upstream": str | None}
+"""The query parameter that selects a named upstream."""
+
+
+def require_mirror(call: Call, upstream: str | None = None) -> Mirror:
+    """Return the mirror that `upstream` names, or the public one. Raises Invalid, NotFound."""
+    if (name := upstream or call.query.get("upstream") or PUBLIC) != PUBLIC:
+        return upstreams.require(call.hub, name).mirror
+    if call.hub.mirror is None:
+        raise Invalid({"upstream": "the mirror is disabled: UPSTREAM_ENABLED is false"})
+    return call.hub.mirror
+
+
+def _select_package(call: Call, package: str | None) -> tuple[Mirror, str | None]:
+    """Accept `UPSTREAM/NAME` instead of the parameter `upstream`."""
+    upstream, name = split_package(package or "", call.query.get("upstream"), "package")
+    return require_mirror(call, upstream), package and name
+
+
+def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
+    return {
+        "path": row.path,
+        "size": row.size,
+        "sha256": row.checksum.hex(),
+        "etag": row.etag,
+        "upstream": row.upstream,
+        "fetched_at": row.fetched_at,
+        "removed_at": row.removed_at,
+        "checked_at": mirror.mirrored.validated_at(row),
+        "used_at": mirror.cached.last_used(row),
+        "tls_only": is_tls_only(row),
+    }
+
+
+def _result(path: str, status: str, why: str = "") -> dict[str, object]:
+    return {"path": path, "status": status, "why": why}
+
+
+@routes.get("/mirror/kept", allow=READ)
+@Spec(returns=[CACHED_FILE], query=UPSTREAM, paginated=True)
+async def list_cached(
+    call: Call, *, package: Query[str | None], after: Query[str | None]
+) -> StreamResponse:
+    """Every cached file, or those of one package."""
+    mirror, package = _select_package(call, package)
+    if package:
+        await typed_packages.suggest_in_header(
+            call, viewers.UNRESTRICTED, mirror.upstream.name, package
+        )
+    with call.hub.store.view() as view:
+        rows = mirror.cached.scan(view, after or "")
+        rows = (row for row in rows if package is None or _belongs_to_package(row, package))
+        return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
+
+
+def _belongs_to_package(row: CachedFile, name: str) -> bool:
+    return row.path in (f"packages/{name}", f"api/packages/{name}") or row.path.startswith(
+        (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/")
+    )
+
+
+@routes.get("/mirror/bytes", allow=WRITE)
+@Spec(query=UPSTREAM, produces="application/octet-stream")
+async def read(call: Call, *, path: Query[str]) -> StreamResponse:
+    """The bytes of a cached file."""
+    await require_mirror(call).require_stored(_find_cached(call, path))
+    row = _find_cached(call, path)
+    try:
+        await _verify_signature(require_mirror(call), row)
+    except BadUpstreamResponse:
+        row = await _refetch_signed(call, row.path)
+    return await blobs.serve(
+        call.request, call.hub.storage, call.hub.files.small_blobs, row.checksum, {}
+    )
+
+
+async def _verify_signature(mirror: Mirror, row: CachedFile) -> None:
+    """Verify a cached file again: the upstream's key or the verification mode may have changed."""
+    if row.removed_at is None:  # no entry can verify such a tarball again, and no import reads it
+        mirror.trust.require(row)
+    if row.path in ("names", "versions") or row.path.startswith("packages/"):
+        await mirror.verified.payload(row)
+
+
+async def _refetch_signed(call: Call, path: str) -> CachedFile:
+    mirror = require_mirror(call)
+    try:
+        await mirror.repair(path)
+        row = _find_cached(call, path)
+        await _verify_signature(mirror, row)
+    except HubError as error:
+        raise StateConflict(
+            f"{path} is not signed by the upstream's current key, and downloading it again failed "
+            f"({error}): check the upstream, or evict the file"
+        ) from None
+    return row
+
+
+def _find_cached(call: Call, path: str) -> CachedFile:
+    row = require_mirror(call).cached.get(path)
+    if row is None:
+        raise NotFound(f"{path} is not cached")
+    return row
+
+
+@routes.post("/mirror/verify", allow=READ)
+@Spec(returns=FILE_RESULT, query=UPSTREAM, may_be_empty=("upstream",))
+async def verify(call: Call, *, path: str) -> object:
+    """Check the hash of one cached file, and the signature of a registry resource."""
+    mirror = require_mirror(call)
+    await mirror.cached.wait_until_stored(path)
+    row = _find_cached(call, path)
+    try:
+        blob = await call.hub.storage.open(row.checksum)
+        digest = hashlib.sha256()
+        async for piece in blob.chunks(0, blob.size):
+            digest.update(piece)
+        if digest.digest() != row.checksum:
+            return _result(row.path, "damaged", "checksum mismatch")
+        await _verify_signature(mirror, row)
+    except NotFound:
+        return _result(row.path, "damaged", "its file is missing")
+    except HubError as error:
+        return _result(row.path, "damaged", str(error))
+    return _result(row.path, "good")
+
+
+@routes.post("/mirror/evict", allow=WRITE)
+@Spec(returns=[CACHED_FILE], query=UPSTREAM, audit=True, may_be_empty=("package",))
+async def evict(
+    call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
+) -> object:
+    """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
+    mirror, package = _select_package(call, package)
+    prefetched: list[str] = []
+    if path is not None:
+        prefetched = mirror.prefetched.among([path])
+        is_evicted = mirror.cached.get(path) is None and (prefetched or mirror.has_facts(path))
+        rows = [] if is_evicted else [_find_cached(call, path)]
+    elif package is not None:
+        rows = [
+            row
+            async for batch in mirror.cached.batches()
+            for row in batch
+            if _belongs_to_package(row, package)
+        ]
+        prefetched = await mirror.prefetched.paths(package)
+        if not rows and not prefetched:
+            raise NotFound(f"{package} has no cached files")
+    elif quota is not None and quota >= 0:
+        rows = await mirror.files_to_evict(quota)
+    else:
+        raise Invalid({"path": "specify a path, a package or a quota"})
+    value = [_row(mirror, row) for row in rows]
+    if not dry_run:
+        if path is not None:
+            await mirror.evict_path(path)
+        else:
+            await _evict_in_batches(mirror, rows, for_quota=package is None)
+        await mirror.flush()
+        await mirror.prefetched.unmark(prefetched)
+    return value
+
+
+async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota: bool) -> None:
+    """The index buffers a limited number of changes, and discards the oldest. Raises Unavailable."""
+    evict = mirror.evict_for_quota if for_quota else mirror.evict
+    for start in range(0, len(rows), EVICTED_AT_ONCE):
+        if start and not await mirror.flush():
+            raise Unavailable(
+                "the eviction is incomplete, because the cluster cannot write: run it again"
+            )
+        evict(rows[start : start + EVICTED_AT_ONCE])
+
+
+@routes.get("/mirror/evicted", allow=READ)
+@Spec(returns="[{upstream: str, path: str}]", paginated=True)
+async def list_evicted(call: Call) -> StreamResponse:
+    """List the prefetched files of all upstreams that are no longer cached."""
+    rows = [
+        {"upstream": mirror.upstream.name, "path": path}
+        for mirror in call.hub.upstreams.mirrors()
+        for path in await mirror.prefetched.missing()
+    ]
+    return list_response(call, rows)
+
+
+@routes.get("/mirror/trust", allow=READ)
+@Spec(
+    returns="""[{upstream: str, url: str, fingerprint: str, verify: str, failing_files: int,
+    findings: [{level: str, message: str, next_step: str}]}]"""
+)
+async def list_trust(call: Call) -> object:
+    """Report how this node verifies each upstream, and any signature failure."""
+    return [asdict(await trust_report.build(mirror)) for mirror in call.hub.upstreams.mirrors()]
+
+
+@routes.get("/mirror/rejected", allow=READ)
+@Spec(
+    returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null, "
+    "signature_failure: bool}]"
+)
+async def list_rejected(call: Call) -> object:
+    """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
+    return [
+        {
+            "upstream": mirror.upstream.name,
+            "path": each.path,
+            "reason": each.reason,
+            "since": each.first_at,
+            "accepted_at": each.accepted_at,
+            "signature_failure": each.is_signature_failure,
+        }
+        for mirror in call.hub.upstreams.mirrors()
+        for each in mirror.mirrored.rejections.lasting()
+    ]
+
+
+@routes.get("/mirror/stats", allow=READ)
+@Spec(
+    returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
+    removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
+    upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
+    requests: {'*': int}, under_way=in_flight: int}}""",
+    query=UPSTREAM,
+)
+async def stats(call: Call) -> object:
+    """Return the cache size, request counts and upstream status."""
+    return await statistics(require_mirror(call))
+
+
+async def statistics(mirror: Mirror) -> dict[str, object]:
+    """Summarize the cache contents and the mirror's counters."""
+    counts: Counter[str] = Counter()
+    sizes: Counter[str] = Counter()
+    async for batch in mirror.cached.batches():
+        for row in batch:
+            kind = row.path.partition("/")[0]
+            counts[kind] += 1
+            sizes[kind] += row.size
+    circuit = mirror.upstream.circuit
+    return {
+        "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
+        "quota": mirror.quota,
+        "removed_upstream": mirror.cached.removed_count,
+        "answers": dict(mirror.mirrored.answers),
+        "refused": dict(mirror.active_rules.refused),
+        "upstream": {
+            "url": mirror.upstream.settings.urls["repo"],
+            "offline": mirror.upstream.settings.offline,
+            "key_unknown": mirror.upstream.settings.key_unknown,
+            "circuit": circuit.state,
+            "last_error": circuit.last_error or mirror.releases.last_error,
+            "requests": dict(mirror.upstream.results),
+            "under_way": mirror.mirrored.under_way,
+        },
+    }

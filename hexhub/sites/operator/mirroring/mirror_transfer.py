@@ -1,0 +1,246 @@
+"""Operator routes that fill the mirror cache or copy it: prefetch, export and import."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import asdict
+from datetime import UTC, datetime
+
+import msgspec
+from aiohttp.web import StreamResponse
+
+from cluster import ClusterError, View
+from hexhub.errors import (
+    BadUpstreamResponse,
+    Invalid,
+    Malformed,
+    NotFound,
+    SignatureFailure,
+    TooLarge,
+)
+from hexhub.formats.packages.version import Version
+from hexhub.formats.repository import resource_path
+from hexhub.http import bodies
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.mirror.client.response_info import ResponseInfo
+from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.operations import cache_export, prefetch
+from hexhub.mirror.signatures.trust import (
+    TLS_SETTING,
+)
+from hexhub.mirror.signatures.verification import RolledBack
+from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.schema import ReleaseFacts, UpstreamRemoval
+from hexhub.sites.operator.framework.paging import table_response
+from hexhub.sites.operator.framework.pipeline import (
+    READ,
+    WRITE,
+    operator_pipeline,
+    require_unrevoked,
+)
+from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.operator.mirroring.mirror import FILE_RESULT, UPSTREAM, require_mirror
+
+routes = Routes(operator_pipeline)
+
+
+FACTS_MAX = 100
+
+
+@routes.post("/mirror/fetch", allow=WRITE)
+@Spec(returns=[FILE_RESULT], query=UPSTREAM)
+async def fetch(call: Call, *, name: str, version: str, checksum: str | None, docs: bool) -> object:
+    """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
+    mirror = require_mirror(call)
+    _check_version(version)
+    results = await prefetch.fetch_release(mirror, name, version, checksum or None, docs=docs)
+    return [asdict(each) for each in results]
+
+
+@routes.post("/mirror/lists", allow=WRITE)
+@Spec(returns=[FILE_RESULT], query=UPSTREAM, may_be_empty=("upstream",))
+async def fetch_lists(call: Call) -> object:
+    """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
+    results = await prefetch.fetch_lists(require_mirror(call))
+    return [asdict(each) for each in results]
+
+
+@routes.post("/mirror/resolve", allow=WRITE)
+@Spec(returns="[{name: str, version: str}]", query=UPSTREAM)
+async def resolve(call: Call, *, name: str, requirement: str | None) -> object:
+    """Select the highest compatible versions of a package and its dependencies."""
+    try:
+        found = await prefetch.resolve(require_mirror(call), name, requirement or None)
+    except Malformed as error:
+        raise Invalid({"requirement": str(error)}) from None
+    return [{"name": name, "version": version} for name, version in found.items()]
+
+
+@routes.post("/mirror/refresh", allow=WRITE)
+@Spec(returns=FILE_RESULT, query=UPSTREAM)
+async def refresh(call: Call, *, path: str) -> object:
+    """Revalidate a cached file with the upstream, and report whether it is current.
+
+    An evicted registry entry is fetched again if its package has cached tarballs.
+    """
+    mirror = require_mirror(call)
+    entry = resource_path.parse(path) if path.startswith("packages/") else None
+    if mirror.cached.get(path) is None and not (entry and mirror.cached.tarballs(entry.name)):
+        return asdict(FileResult(path, "obsolete", "it is no longer cached"))
+    return asdict(await cache_export.refresh(mirror, path))
+
+
+@routes.post("/mirror/bring", allow=WRITE)
+@Spec(returns=FILE_RESULT, query=UPSTREAM, upload=True, audit=True)
+async def import_file(
+    call: Call,
+    *,
+    path: Query[str],
+    at: Query[str],
+    since: Query[str | None],
+    etag: Query[str | None],
+    superseded: Query[bool],
+    trust_tls: Query[bool],
+) -> object:
+    """Import a file into the cache, verifying it like an upstream download.
+
+    `superseded` states that the hub has a newer copy of the list with this file's checksum, so a
+    mismatch is expected. `since` is when the exporting hub downloaded the file. With `trust_tls`
+    and HEXHUB_UPSTREAM_VERIFY=tls, the file needs no valid signature.
+    """
+    mirror = require_mirror(call)
+    fetched_at, resource = parse_time(at), resource_path.parse(path)
+    since_time = None if since is None else parse_time(since)
+    if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
+        why = "its name is hosted or reserved on this hub"
+        return asdict(FileResult(path, "skipped", why))
+    try:
+        size_max = (await mirror.cache_policy(path)).size_max
+        async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
+            require_unrevoked(call)
+            fetched = Fetched.large(spooled, etag, ResponseInfo(over_tls=trust_tls))
+            result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
+    except TooLarge:
+        raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
+    except RolledBack as error:
+        raise RolledBack(
+            f"{error}. If the upstream made this change, run `hexhub mirror evict --path {path}"
+            f"{'' if mirror.is_public else f' --upstream {mirror.upstream.name}'}` and import again"
+        ) from None
+    except SignatureFailure:
+        advice = "check that both hubs have the same public key for the upstream"
+        if mirror.trust.supports_tls:
+            advice += (
+                f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
+            )
+        raise BadUpstreamResponse(f"{path} has a bad signature: {advice}") from None
+    except (NotFound, BadUpstreamResponse):
+        if not superseded:
+            raise
+        result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
+    await mirror.facts.flush()
+    return asdict(result)
+
+
+@routes.get("/mirror/removed", allow=READ)
+@Spec(
+    returns="[{name: str, version: str, at: time}]",
+    query={"after": str | None} | UPSTREAM,
+    paginated=True,
+)
+async def list_removals(call: Call) -> StreamResponse:
+    """List the releases that the upstream removed, and when that was last confirmed."""
+    return await table_response(
+        call,
+        UpstreamRemoval,
+        lambda _, row: {"name": row.package, "version": row.version, "at": row.confirmed_at},
+        require_mirror(call).upstream.name,
+    )
+
+
+@routes.post("/mirror/removed", allow=WRITE)
+@Spec(returns=FILE_RESULT, query=UPSTREAM, audit=True)
+async def import_removal(call: Call, *, name: str, version: str, at: str) -> object:
+    """Import a removal. A registry entry that was validated later takes precedence."""
+    mirror = require_mirror(call)
+    _check_version(version)
+    path, removed_at = f"tarballs/{name}-{version}.tar", parse_time(at)
+    resource = resource_path.parse(path)
+    if resource is None or resource.name != name:
+        raise Invalid({"name": "is not a package name"})
+    if not await mirror.imports.add_removal(name, version, removed_at):
+        return asdict(FileResult(path, "superseded", "it is listed again"))
+    await mirror.facts.flush()
+    return asdict(FileResult(path, "removed", "the upstream removed it"))
+
+
+@routes.get("/mirror/facts", allow=READ)
+@Spec(
+    returns="""[{package: str, version: str, entry_at: time|null, flags: [object],
+    listing: object|null}]""",
+    query={"after": str | None} | UPSTREAM,
+    paginated=True,
+)
+async def list_facts(call: Call) -> StreamResponse:
+    """List the advisories, security retirements and list entries recorded for upstream releases."""
+    mirror = require_mirror(call)
+    with suppress(ClusterError):  # an export must work without a quorum
+        await mirror.facts.flush()
+
+    def serialize(_: View, row: ReleaseFacts) -> object:
+        names = ("package", "version", "entry_at", "flags", "listing")
+        return {name: msgspec.to_builtins(getattr(row, name)) for name in names}
+
+    return await table_response(call, ReleaseFacts, serialize, mirror.upstream.name)
+
+
+@routes.post("/mirror/facts", allow=WRITE)
+@Spec(returns="{imported: int}", query=UPSTREAM, audit=True)
+async def import_facts(call: Call, *, facts: list[dict[str, object]]) -> object:
+    """Merge the records that another hub listed. They cannot lift a flag of a signed entry."""
+    mirror = require_mirror(call)
+    if len(facts) > FACTS_MAX:
+        raise Invalid({"facts": f"must be a list of at most {FACTS_MAX} records"})
+    mirror.imports.add_facts([_parse_facts(each) for each in facts])
+    await mirror.facts.flush()
+    return {"imported": len(facts)}
+
+
+def _parse_facts(given: object) -> ReleaseFacts:
+    try:
+        fields = msgspec.convert(given, dict[str, object])
+        facts = msgspec.convert(fields | {"upstream": ""}, ReleaseFacts)
+    except msgspec.ValidationError as error:
+        raise Invalid({"facts": str(error)}) from None
+    resource = resource_path.parse(f"tarballs/{facts.package}-{facts.version}.tar")
+    if resource is None or resource.name != facts.package:
+        raise Invalid({"facts": "a record has an invalid package name or version"})
+    times = [facts.entry_at, *((facts.listing.since, facts.listing.at) if facts.listing else ())]
+    for flag in facts.flags:
+        times += [flag.seen_at, flag.dropped_at]
+        if not 0 <= (flag.severity or 0) < 1 << 31 or not 0 <= (flag.cvss_score or 0) <= 10:
+            raise Invalid({"facts": "an advisory has an invalid rating"})
+    for at in filter(None, times):
+        parse_time(at.isoformat())
+    return facts
+
+
+def _check_version(version: str) -> None:
+    try:
+        Version.parse(version)
+    except Malformed as error:
+        raise Invalid({"version": str(error)}) from None
+
+
+def parse_time(text: object) -> datetime:
+    """Parse the `at` parameter of an import. Raises Invalid."""
+    try:
+        at = datetime.fromisoformat(str(text))
+    except ValueError:
+        raise Invalid({"at": "must be a time"}) from None
+    if at.tzinfo is None:
+        raise Invalid({"at": "must have a time zone"})
+    if not 1970 <= at.year < 9999:
+        raise Invalid({"at": "is out of range"})
+    return at.astimezone(UTC)

@@ -1,0 +1,1 @@
+"""Operator routes for hosted packages and their names."""

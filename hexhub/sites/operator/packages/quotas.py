@@ -1,0 +1,56 @@
+"""The operator's routes for quotas of repositories."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.catalog import quotas
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Quota
+from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+
+routes = Routes(operator_pipeline)
+
+QUOTA = """{repository: str, bytes: int|null, used_bytes: int, packages: int|null,
+    used_packages: int, updated_at: time}"""
+
+
+def _shown(quota: Quota) -> dict[str, object]:
+    return {
+        "repository": quota.repository,
+        "bytes": quota.bytes,
+        "used_bytes": quota.used_bytes,
+        "packages": quota.packages,
+        "used_packages": quota.used_packages,
+        "updated_at": quota.updated_at,
+    }
+
+
+@routes.get("/quotas", allow=READ)
+@Spec(returns=[QUOTA], paginated=True)
+async def list_all(call: Call) -> StreamResponse:
+    """Every repository that has a quota."""
+    with call.hub.store.view() as view:
+        return list_response(call, view.scan(Quota), _shown)
+
+
+@routes.put("/quotas/{repository}", allow=WRITE)
+@Spec(returns=QUOTA)
+async def put(call: Call, *, bytes: int | None, packages: int | None) -> object:
+    """Limit `bytes` and `packages` of a repository; null for no limit."""
+    quota = await call.hub.store.transact_in_thread(
+        quotas.put, operator_origin(call), call.path["repository"], bytes, packages, call.now
+    )
+    return _shown(quota)
+
+
+@routes.delete("/quotas/{repository}", allow=WRITE)
+@Spec(returns="{repository: str}")
+async def remove(call: Call) -> object:
+    """Remove the limits."""
+    repository = call.path["repository"]
+    await call.hub.store.transact(quotas.remove, operator_origin(call), repository, call.now)
+    return {"repository": repository}

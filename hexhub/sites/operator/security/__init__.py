@@ -1,0 +1,1 @@
+"""Operator routes for advisories, rules, signing keys and trusted publishing."""
