@@ -43,8 +43,8 @@ from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.domain.core import audit
 from hexhub.hub import Hub
 from hexhub.node import app
+from hexhub.runtime.task_runner import TaskRunner
 from hexhub.schema import PUBLIC, Downloads, Package, Release
-from hexhub.task_runner import TaskRunner
 from hexhub.timings import Timings
 from tests.support.clock import ManualClock
 

@@ -42,7 +42,6 @@ from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.sources.sources import Sources
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
-from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
@@ -50,6 +49,8 @@ from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
+from hexhub.runtime.passwords import Passwords
+from hexhub.runtime.task_runner import TaskRunner
 from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
@@ -60,7 +61,6 @@ from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector

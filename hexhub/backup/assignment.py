@@ -10,7 +10,7 @@ from hexhub.derived import assignment
 from hexhub.domain.operations import backups
 from hexhub.health.reports import BACKUP
 from hexhub.health.verdict import Verdict
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 INTERVAL_S = 1.0
 

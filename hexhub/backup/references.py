@@ -14,8 +14,8 @@ from cluster import View
 from hexhub.backup import scratch
 from hexhub.domain.core import objects
 from hexhub.errors import HubError
+from hexhub.runtime.task_runner import describe, for_each
 from hexhub.schema import ExpiredRelease, Release, StagedRelease
-from hexhub.task_runner import describe, for_each
 
 CONCURRENCY = 16
 FindMissing = Callable[[list[bytes]], Awaitable[list[bytes]]]

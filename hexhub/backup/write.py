@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from cluster import Node, Status, View
-from hexhub import __version__, empty_node, membership
+from hexhub import __version__
 from hexhub.backup import (
     FORMAT,
     HEADER,
@@ -38,12 +38,13 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError, StateConflict, Unavailable
 from hexhub.formats.crypto import signing_key
-from hexhub.schema import schema
+from hexhub.health import membership
+from hexhub.runtime.task_runner import for_each
+from hexhub.schema import empty_node, schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
 from hexhub.storage.replica_cache import bulk_reads
-from hexhub.task_runner import for_each
 
 CHUNK = 1 << 20
 DISCARD_WAIT_S = 5.0

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster import Node
-from hexhub import membership
+from hexhub.health import membership
 from hexhub.health.reports import ESSENTIAL
 from hexhub.health.verdict import Verdict
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from cachetools import LRUCache
 
 from hexhub.domain.rules.release_rules import Blocked
-from hexhub.single_flight import SingleFlight
+from hexhub.runtime.single_flight import SingleFlight
 
 VERDICTS_MAX = 50_000
 """The cache size, in releases. A single package may exceed it."""

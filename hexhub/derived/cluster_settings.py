@@ -14,14 +14,14 @@ from typing import Protocol
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
-from hexhub import empty_node, membership
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import member_settings, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
-from hexhub.schema import MemberSettings
-from hexhub.task_runner import Task
+from hexhub.health import membership
+from hexhub.runtime.task_runner import Task
+from hexhub.schema import MemberSettings, empty_node
 
 INTERVAL_S = 1.0
 """Bounds the delay after a membership change or a migration. A changed row applies immediately."""

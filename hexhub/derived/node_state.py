@@ -17,8 +17,8 @@ import structlog
 
 from cluster import Node, markers
 from hexhub.domain.operations import copied_hubs
+from hexhub.runtime.task_runner import Task
 from hexhub.storage.fence import Fence
-from hexhub.task_runner import Task
 
 Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended"]
 NAMES: tuple[Name, ...] = get_args(Name)

@@ -18,8 +18,8 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.core import provenance
 from hexhub.formats.packages.version import SortKey, sort_key
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import Package, Release
-from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from cluster import Store, View

@@ -9,7 +9,7 @@ from pathlib import Path
 import structlog
 
 from hexhub.errors import CannotStart
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 RELOAD_INTERVAL_S = 10.0
 

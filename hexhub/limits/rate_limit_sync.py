@@ -15,7 +15,7 @@ import msgspec
 
 from cluster import ClusterError
 from hexhub.limits.rate_limits import WINDOW_S, Limits, MemberCounts
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Member

@@ -14,8 +14,8 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Transaction, View
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import SignInFailure, SignInFailures
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node

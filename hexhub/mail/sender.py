@@ -26,8 +26,8 @@ from hexhub.formats.configuration import mail_server
 from hexhub.health.member_health import Watch, unwatched
 from hexhub.mail.delivery import Connection
 from hexhub.mail.text import render_email
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import Mail
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node

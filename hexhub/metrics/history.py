@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 if TYPE_CHECKING:
     from hexhub.hub import Hub

@@ -18,11 +18,10 @@ from prometheus_client.registry import Collector
 
 from cluster import Figures
 from cluster.files import used_bytes
-from hexhub import membership
 from hexhub.backup.ownership import is_suspended
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import node_state, table_scans
-from hexhub.health import reports
+from hexhub.health import membership, reports
 from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release

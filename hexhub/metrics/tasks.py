@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from hexhub.task_runner import TaskRunner
+from hexhub.runtime.task_runner import TaskRunner
 
 
 def task_metrics(runner: TaskRunner) -> Iterator[Metric]:

@@ -52,10 +52,10 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

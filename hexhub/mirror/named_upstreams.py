@@ -27,8 +27,8 @@ from hexhub.mirror.signatures.trust import (
 )
 from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.outbound import http_client
+from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.schema import PUBLIC, NamedUpstream
-from hexhub.task_runner import Task, TaskRunner
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -13,7 +13,7 @@ import structlog
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
-from hexhub import __version__, membership
+from hexhub import __version__
 from hexhub.backup import copied_tables, scratch
 from hexhub.backup.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
@@ -32,6 +32,7 @@ from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
+from hexhub.health import membership
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import EMAIL
 from hexhub.http import forwarding, stale_permissions
@@ -73,12 +74,12 @@ from hexhub.node.mirrors import MirrorServices, open_mirrors, refetch
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, follow_cluster
 from hexhub.node.state_watcher import StateWatcher
-from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
+from hexhub.runtime.passwords import Passwords
 from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner

@@ -1,4 +1,4 @@
-"""The background tasks of a serving node. `hexhub.task_runner` supervises them."""
+"""The background tasks of a serving node. `hexhub.runtime.task_runner` supervises them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from functools import partial
 
-from hexhub import __version__, allocator
+from hexhub import __version__
 from hexhub.backup import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
@@ -21,9 +21,10 @@ from hexhub.node import (
 )
 from hexhub.node.health_monitor import HealthMonitor
 from hexhub.node.state_watcher import StateWatcher
+from hexhub.runtime import allocator
+from hexhub.runtime.task_runner import Task
 from hexhub.sites.shared.configuration import hub_config
 from hexhub.sites.shared.membership import cluster_join_audit
-from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
     cache_cleanup,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import structlog
 
 from cluster import Node
-from hexhub import empty_node
 from hexhub.backup import copied_tables
+from hexhub.schema import empty_node
 
 
 def record(node: Node) -> None:

@@ -15,8 +15,8 @@ from hexhub.hub import Hub
 from hexhub.node import health_probes
 from hexhub.node.catching_up import CatchUp
 from hexhub.node.health_probes import Probe
+from hexhub.runtime.task_runner import Task, describe
 from hexhub.sites.shared.membership import cluster_members
-from hexhub.task_runner import Task, describe
 
 INTERVAL_S = 1.0
 SUSPICION_PAUSE_S = 5.0

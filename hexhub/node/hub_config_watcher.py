@@ -9,16 +9,16 @@ from pathlib import Path
 import structlog
 
 from cluster import ClusterError, TooLarge, View
-from hexhub import membership
 from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files, batches
 from hexhub.errors import Errors, HubError, Invalid, Malformed, MemberTooOld, StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
+from hexhub.health import membership
 from hexhub.hub import Hub
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import AppliedFile
 from hexhub.sites.shared.configuration.hub_config import apply
-from hexhub.task_runner import Task
 
 POLL_INTERVAL_S = 5.0
 """Poll interval for file changes, leadership, and applies by other members."""

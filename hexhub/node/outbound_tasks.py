@@ -12,8 +12,8 @@ from hexhub.domain.operations.member_settings import Published, derive_effective
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.health.reports import EMAIL, SSO, UPSTREAM
 from hexhub.hub import Hub
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import LocalValue
-from hexhub.task_runner import Task
 from hexhub.tasks import sso_rechecks
 
 Values = Mapping[str, LocalValue]

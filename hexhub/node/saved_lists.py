@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from hexhub.hub import Hub
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 FOLDER = "derived"
 SAVE_EVERY_S = 600.0

@@ -44,9 +44,9 @@ from hexhub.node.peer_discovery import advertised_address, with_free_cluster_por
 from hexhub.node.reloading import SettingsReloader
 from hexhub.node.saved_lists import saved_lists
 from hexhub.node.startup_message import print_banner
+from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.sites import operator as operator_site
 from hexhub.sites.shared.membership import cluster_members
-from hexhub.task_runner import Task, TaskRunner
 from hexhub.telemetry import logs
 
 DRAIN_S = 30.0

@@ -18,7 +18,6 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, OtherCluster
-from hexhub import empty_node
 from hexhub.backup import copied_tables
 from hexhub.config import Config
 from hexhub.config.values import member_list
@@ -28,9 +27,10 @@ from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError
 from hexhub.hub import Hub
 from hexhub.node.peer_discovery import PeerDiscovery
+from hexhub.runtime.task_runner import Task
+from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.shared.operations import takeovers
-from hexhub.task_runner import Task
 
 INTERVAL_S = 2.0
 STARTUP_WAIT_S = 3.0

@@ -7,9 +7,9 @@ from functools import partial
 
 from hexhub.config import Config
 from hexhub.hub import Hub
+from hexhub.runtime.task_runner import Task
 from hexhub.storage import replica_cache
 from hexhub.storage.backends import replica_cache_of
-from hexhub.task_runner import Task
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
 PROBE_INTERVAL_S = 3.0

@@ -21,8 +21,8 @@ from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from cluster import Change, Store, View

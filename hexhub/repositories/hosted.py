@@ -27,8 +27,8 @@ from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource
 from hexhub.repositories.chunks import Chunks
 from hexhub.repositories.registry_key import RegistryKey, affects_key
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import PUBLIC, Package, Policy, Release
-from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -25,7 +25,7 @@ from yarl import URL
 
 from hexhub.errors import NotFound
 from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
-from hexhub.single_flight import SingleFlight
+from hexhub.runtime.single_flight import SingleFlight
 
 SIZE_MAX = 2_000_000
 ADDRESS_MAX = 2_000

@@ -32,8 +32,8 @@ from hexhub.repositories.blocked_releases import (
 from hexhub.repositories.hosted import OFF_LOOP_RELEASES, HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import PUBLIC
-from hexhub.single_flight import SingleFlight
 
 MEMO_MAX = 5000
 NO_ENTRIES = ListEntries(wire.join((), PUBLIC))

@@ -24,6 +24,7 @@ from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NotFound
+from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import (
     PUBLIC,
     AllowedName,
@@ -38,7 +39,6 @@ from hexhub.search import sources
 from hexhub.search.index import Hit, Index
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.unpacked import PackCache
-from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -10,7 +10,7 @@ from datetime import datetime
 import structlog
 
 from hexhub.errors import NotFound, StorageFull, StorageReadOnly
-from hexhub.single_flight import SingleFlight
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_reserve import DiskReserve

@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Protocol
 
 from hexhub.errors import NotFound, Unavailable
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.s3 import S3Blob, S3Storage
-from hexhub.task_runner import for_each
 
 MEMBER_MARKERS = ".hexhub-members"
 """Separate from the ownership markers, whose presence means that a storage is in use."""

@@ -26,15 +26,16 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Node, markers
-from hexhub import empty_node, membership
 from hexhub.clock import Clock
 from hexhub.errors import StateConflict, Unavailable
+from hexhub.health import membership
+from hexhub.runtime.task_runner import Task
+from hexhub.schema import empty_node
 from hexhub.storage import owner_queries
 from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from hexhub.storage.custom import CustomStorage

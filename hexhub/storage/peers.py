@@ -30,7 +30,8 @@ from cluster import ClusterError, Member, NoQuorum
 from hexhub.clock import Clock
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.formats.crypto.checksum import sha256
-from hexhub.single_flight import SingleFlight
+from hexhub.runtime.single_flight import SingleFlight
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
@@ -41,7 +42,6 @@ from hexhub.storage.reachability import Reachability
 from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.storage.stream_pool import StreamPool
-from hexhub.task_runner import for_each
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats.advisories import osv
 from hexhub.outbound import http_client
-from hexhub.task_runner import Task, describe
+from hexhub.runtime.task_runner import Task, describe
 
 if TYPE_CHECKING:
     from cluster import Node

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hexhub.domain.core import audit
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from hexhub.derived import table_scans
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 from hexhub.timings import Timings
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from hexhub.formats.repository.download_events import (
     Downloader,
     DownloadEvent,
 )
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
 from hexhub.domain.catalog import download_history
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import MemberSettings
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store, View

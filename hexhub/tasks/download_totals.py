@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from cluster import Change
 from hexhub.domain.catalog import downloads
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import Downloads
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -17,8 +17,8 @@ from hexhub.domain.accounts import grants
 from hexhub.domain.auth import expiry
 from hexhub.domain.catalog import short_urls
 from hexhub.domain.publishing import approvals, approvals_results
+from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import Key
-from hexhub.task_runner import Batch, Task
 from hexhub.tasks.retention import purge
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hexhub.domain.auth import expiring_keys
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -13,8 +13,8 @@ import structlog
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import missing_admins
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import ExpectedMember, Membership, Organization, User
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -17,15 +17,15 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge, Transaction
-from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.operations.locks import Locked
 from hexhub.errors import HubError, StateConflict, Unavailable
+from hexhub.health import membership
+from hexhub.runtime.task_runner import Batch, Task, describe
 from hexhub.schema import Job, PendingOperation
-from hexhub.task_runner import Batch, Task, describe
 
 if TYPE_CHECKING:
     from cluster import Node, Store

@@ -18,8 +18,8 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import bulk_revocation
 from hexhub.domain.accounts.bulk_revocation import Credential
 from hexhub.domain.core import cluster_version
+from hexhub.runtime.task_runner import Batch, BatchFailed, Task
 from hexhub.schema import Key, Revocations, Token
-from hexhub.task_runner import Batch, BatchFailed, Task
 
 if TYPE_CHECKING:
     from cluster import Node

@@ -19,6 +19,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
 from hexhub.domain.operations import cached_files
 from hexhub.domain.projects import project_alerts, projects
+from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory,
@@ -32,7 +33,6 @@ from hexhub.schema import (
     Rule,
     UpstreamRemoval,
 )
-from hexhub.task_runner import Batch, Task
 from hexhub.tasks import operations
 
 if TYPE_CHECKING:

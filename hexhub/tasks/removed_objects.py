@@ -18,10 +18,10 @@ from cluster import Change
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
+from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import OperationLock, Removed
 from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.ownership import DeletionRefused
-from hexhub.task_runner import Batch, Task
 from hexhub.tasks import operations
 
 if TYPE_CHECKING:

@@ -9,16 +9,16 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster import Node
-from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import NotFound, Unavailable
+from hexhub.health import membership
+from hexhub.runtime.task_runner import Task
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
 from hexhub.storage.damage import Damaged
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
-from hexhub.task_runner import Task
 from hexhub.timings import Timings
 
 EVICTION_INTERVAL_S = 2.0

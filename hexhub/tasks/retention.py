@@ -12,8 +12,8 @@ from cluster import ClusterError, Conflict, TooLarge
 from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.lifecycle import retention, retention_runs
+from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import ExpiredRelease, Package, Retention
-from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store, View

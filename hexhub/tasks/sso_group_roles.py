@@ -12,8 +12,8 @@ from hexhub.domain.sso import group_roles, issuer_moves, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.limits.sso_failures import Failures
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import GroupMapping, Identity, Organization, ScimUser, UserGroups
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

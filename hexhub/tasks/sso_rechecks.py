@@ -30,8 +30,8 @@ from hexhub.formats.crypto import sealed
 from hexhub.health.member_health import Watch, unwatched
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
+from hexhub.runtime.task_runner import Batch
 from hexhub.schema import Identity
-from hexhub.task_runner import Batch
 from hexhub.tasks import sso_group_roles
 
 if TYPE_CHECKING:

@@ -18,20 +18,20 @@ from typing import Literal, TypeAlias
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
-from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.domain.operations.storage_locations import LOCAL, Voter
 from hexhub.domain.operations.storage_migration import Migration
 from hexhub.errors import HubError, Unavailable
+from hexhub.health import membership
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import Setting
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
 from hexhub.storage.member import MemberBucket
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.pair import StoragePair
-from hexhub.task_runner import Task
 
 REFRESH_S = 60.0
 """The interval between reports of a verified member, in case it restarted during a partition."""

@@ -13,7 +13,7 @@ from typing import Any
 from cluster import ClusterError, Member, Node
 from cluster.maintenance import damaged_tables
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 INTERVAL_S = 3600.0
 POLL_S = 300.0

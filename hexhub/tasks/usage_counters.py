@@ -18,8 +18,8 @@ from cluster import ClusterError
 from hexhub.domain.accounts import sessions
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import downloads
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import Key, KeyUse, Release, SessionUse
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store

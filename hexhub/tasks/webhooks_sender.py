@@ -29,8 +29,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed
 from hexhub.formats.network import webhooks_signature
 from hexhub.outbound.http_client import Client, NotAllowed, NotPublic, is_public, retry_after_s
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import Delivery, Hook
-from hexhub.task_runner import Task
 from hexhub.tasks import webhooks_payloads
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
 from hexhub.node import app, background_tasks, serving
 from hexhub.node.reloading import SettingsReloader
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 from hexhub.timings import Timings
 from tests.aged_hub.ledger import Ledger
 from tests.hexhub.hubs import quiet_log

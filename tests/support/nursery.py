@@ -240,7 +240,7 @@ def _preload() -> None:
 
 def _use_cheap_password_hashes() -> None:
     """A real hash takes as long as a node's start. Nodes that begin anew still compute them."""
-    from hexhub import passwords
+    from hexhub.runtime import passwords
 
     cheap = {"time_cost": 1, "memory_cost": 8, "parallelism": 1}
     passwords.PasswordHasher = partial(passwords.PasswordHasher, **cheap)

@@ -15,11 +15,11 @@ from hexhub.backup import SMALL_MAX, Header, InvalidBackup, catalog
 from hexhub.backup.incremental import manifest
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import NotFound, Unavailable
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
 from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
 from hexhub.storage.s3_diagnosis import BACKUP_SETTINGS
-from hexhub.task_runner import for_each
 
 T = TypeVar("T")
 MANIFESTS, INTENTS, TOMBSTONES = "manifests/", "intents/", "tombstones/"

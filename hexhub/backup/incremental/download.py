@@ -16,10 +16,10 @@ from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.backup.read import Summary
 from hexhub.derived import time_slices
 from hexhub.errors import NotFound
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
-from hexhub.task_runner import for_each
 
 
 class BucketBackup:

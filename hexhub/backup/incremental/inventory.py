@@ -16,8 +16,8 @@ from contextlib import aclosing
 from hexhub.backup.incremental.bucket import BackupBucket, BlobKey
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Spooled
-from hexhub.task_runner import for_each
 
 
 class Inventory:

@@ -18,8 +18,8 @@ from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.derived import time_slices
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage.s3 import DELETE_BATCH_SIZE
-from hexhub.task_runner import for_each
 
 T = TypeVar("T")
 RETAIN_ALL = timedelta(hours=24)

@@ -26,9 +26,9 @@ from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.runtime.task_runner import describe
 from hexhub.storage import ownership
 from hexhub.storage.s3 import Bucket
-from hexhub.task_runner import describe
 
 RESCAN_EVERY = timedelta(hours=23)
 """Less than a day, so that a daily schedule rescans every time."""

@@ -23,13 +23,13 @@ from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.domain.core import mail_queue, objects
 from hexhub.errors import NotFound, TooLarge
+from hexhub.runtime.task_runner import for_each
 from hexhub.schema import Mail
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import layers_of
 from hexhub.storage.damage import Damaged
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
-from hexhub.task_runner import for_each
 
 CHUNKS_PER_PAGE = 8
 IN_MEMORY = 256 << 10

@@ -8,11 +8,11 @@ from functools import partial
 
 import click
 
-from hexhub import allocator
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Options, as_json
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
+from hexhub.runtime import allocator
 from hexhub.storage.s3_client import check_extra
 
 

@@ -11,7 +11,7 @@ from aiohttp import ClientConnectorError, ClientResponse, ConnectionTimeoutError
 
 from hexhub.clock import Clock
 from hexhub.outbound import http_client
-from hexhub.task_runner import describe
+from hexhub.runtime.task_runner import describe
 
 if TYPE_CHECKING:
     from hexhub.mirror.client.upstream import UpstreamSettings

@@ -25,7 +25,7 @@ from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.signatures import list_agreement
 from hexhub.mirror.signatures.list_agreement import Agreement
 from hexhub.mirror.signatures.signed_lists import SignedLists
-from hexhub.task_runner import Task, describe
+from hexhub.runtime.task_runner import Task, describe
 
 if TYPE_CHECKING:
     from hexhub.mirror.client.upstream import Upstream

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from hexhub.errors import HubError
 from hexhub.mirror.cache.file_cache import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller
-from hexhub.task_runner import Task, for_each
+from hexhub.runtime.task_runner import Task, for_each
 
 if TYPE_CHECKING:
     from hexhub.mirror.registry.verified_files import VerifiedFiles

@@ -9,7 +9,7 @@ from datetime import timedelta
 
 from hexhub.errors import HubError, NotFound
 from hexhub.mirror.cache.file_cache import CachePolicy, FileCache
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 RETRY_EVERY_S = 60.0
 BATCH = 4

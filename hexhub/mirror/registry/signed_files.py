@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, TypeVar
 import msgspec
 from cachetools import LRUCache
 
-from hexhub import allocator
 from hexhub.domain.rules.known_package import ListEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure, Unreachable
 from hexhub.formats.repository import registry as wire
@@ -24,8 +23,9 @@ from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.signed_lists import SignedLists, omitted_versions, versions_entry
 from hexhub.mirror.signatures.verification import RolledBack
+from hexhub.runtime import allocator
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import CachedFile, FileAdmission
-from hexhub.single_flight import SingleFlight
 from hexhub.storage import open_referenced
 
 if TYPE_CHECKING:

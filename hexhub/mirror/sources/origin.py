@@ -21,7 +21,7 @@ from hexhub.mirror.client import retries
 from hexhub.mirror.client.circuit import Circuit
 from hexhub.mirror.client.retries import Retryable
 from hexhub.outbound import http_client
-from hexhub.task_runner import describe
+from hexhub.runtime.task_runner import describe
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -26,9 +26,9 @@ from hexhub.mirror.sources.git_copies import LocalCopies
 from hexhub.mirror.sources.git_server import GitServer
 from hexhub.mirror.sources.origin import Origins
 from hexhub.mirror.sources.repositories import COMMIT, SourceRepositories
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import AllowedSource, SourceFile, SourceRepository
 from hexhub.storage import open_referenced
-from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node

@@ -19,7 +19,7 @@ from typing import Literal, TypeAlias, get_args
 from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
-from hexhub.single_flight import SingleFlight
+from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs

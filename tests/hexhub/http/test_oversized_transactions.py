@@ -6,8 +6,8 @@ from structlog.testing import capture_logs
 from cluster import store
 from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.schema import User
-from hexhub.task_runner import Task, TaskRunner
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.sites.scim.directory import USER, running_directory

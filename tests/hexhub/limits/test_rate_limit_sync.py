@@ -15,7 +15,7 @@ from hexhub.domain.operations import networks
 from hexhub.formats.configuration.rate_limits import RateLimits
 from hexhub.limits.rate_limit_sync import SILENT_S, SYNC_INTERVAL_S, LimitExchange
 from hexhub.limits.rate_limits import WINDOW_S, Limits, MemberCounts
-from hexhub.task_runner import TaskRunner
+from hexhub.runtime.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub
 
 

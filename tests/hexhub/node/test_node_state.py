@@ -256,7 +256,7 @@ async def test_a_removal_reports_files_that_it_cannot_delete(drill):
         assert "not deleted yet" in (await production(*removal, "hexpm/birch")).err
 
 
-STATE_MODULES = {"membership.py", "derived/node_state.py", "node/state_watcher.py"}
+STATE_MODULES = {"health/membership.py", "derived/node_state.py", "node/state_watcher.py"}
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ STATE_MODULES = {"membership.py", "derived/node_state.py", "node/state_watcher.p
         (r"\.(former_member|join_refusal|may_be_copy)\b", STATE_MODULES),
         (r"node\.(removed|suspended|superseded)\b|state\.evidence\b", STATE_MODULES),
         (r"\.(lacks_first_token|is_checked)\b", {"derived/node_state.py", "storage/fence.py"}),
-        (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"empty_node.py"}),
+        (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"schema/empty_node.py"}),
     ],
 )
 def test_only_the_owning_modules_read_the_raw_node_state(pattern, owners):

@@ -6,10 +6,10 @@ from unittest.mock import patch
 
 import pytest
 
-from hexhub import task_runner
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Unavailable
+from hexhub.runtime import task_runner
 from hexhub.search import docs as docs_search
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import docs_archive

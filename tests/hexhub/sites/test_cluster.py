@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from cluster import View
-from hexhub import empty_node
+from hexhub.schema import empty_node
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster import View
-from hexhub.passwords import Passwords
+from hexhub.runtime.passwords import Passwords
 from hexhub.storage.local import LocalStorage
 from tests.hexhub.hubs import ERLANG, Person, TestHub
 from tests.hexhub.packages import docs, package

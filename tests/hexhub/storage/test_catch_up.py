@@ -16,10 +16,10 @@ from cluster import Node, NodeSettings, Store, Transaction
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import StorageFull
+from hexhub.runtime.task_runner import TaskRunner
 from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill, disk_reserve
 from hexhub.storage.backfill import Backfill, Backlog
-from hexhub.task_runner import TaskRunner
 from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 from tests.support.polling import eventually
 

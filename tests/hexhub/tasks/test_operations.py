@@ -12,8 +12,8 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.operations.locks import Locked
 from hexhub.errors import Invalid, StateConflict
+from hexhub.runtime.task_runner import BatchFailed
 from hexhub.schema import AuditRecord, Job, OperationLock, PendingOperation, Setting, User
-from hexhub.task_runner import BatchFailed
 from hexhub.tasks.operations import Operations, Stuck
 
 BROKEN = set()

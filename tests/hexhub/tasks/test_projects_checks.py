@@ -14,8 +14,8 @@ from hexhub.domain.projects.lock_findings import NO_ACCESS, CheckedRelease, Find
 from hexhub.domain.rules import release_rules
 from hexhub.formats.advisories import osv
 from hexhub.mail import text
+from hexhub.runtime.task_runner import BatchFailed
 from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
-from hexhub.task_runner import BatchFailed
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub

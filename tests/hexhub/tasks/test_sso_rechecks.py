@@ -16,9 +16,9 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
+from hexhub.runtime.task_runner import BatchFailed
 from hexhub.schema import Identity, Mail, PendingSignUp, User
 from hexhub.sites.shared.accounts import sso_status
-from hexhub.task_runner import BatchFailed
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser

@@ -12,7 +12,6 @@ from typing import Literal
 from cluster import ClusterError, markers, members_on_disk
 from cluster.files import rename_durably
 from cluster.offline import view_unchanged
-from hexhub import empty_node
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
@@ -20,7 +19,7 @@ from hexhub.config import Config
 from hexhub.derived.node_state import EVIDENCE
 from hexhub.domain.core import encryption, settings
 from hexhub.local.ownership import restore_ownership
-from hexhub.schema import schema
+from hexhub.schema import empty_node, schema
 
 
 @dataclass(frozen=True)

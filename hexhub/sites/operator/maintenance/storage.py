@@ -10,9 +10,9 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
-from hexhub import membership
 from hexhub.derived import table_scans
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
+from hexhub.health import membership
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes

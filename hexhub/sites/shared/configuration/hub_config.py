@@ -33,10 +33,10 @@ from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
+from hexhub.runtime.task_runner import Task
 from hexhub.schema import AllowedName, ApplyStep, GroupMapping, Membership, ReservedName, SetUpPart
 from hexhub.sites.shared.configuration import name_changes, rule_effects
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
-from hexhub.task_runner import Task
 from hexhub.tasks import sso_group_roles
 
 Precondition = Callable[[Transaction], object]

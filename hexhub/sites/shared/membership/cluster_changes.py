@@ -26,10 +26,10 @@ from typing import Literal, TypeAlias
 import structlog
 
 from cluster import ClusterError, DiskFull, DiskReadOnly, NoLeader, NotJoined, OutcomeUnknown
-from hexhub import membership
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations.member_settings import Loosened, find_loosened
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
+from hexhub.health import membership
 from hexhub.hub import Hub
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.membership.cluster_objects import (

@@ -15,7 +15,7 @@ import msgspec
 
 from hexhub.domain.core import audit
 from hexhub.hub import Hub
-from hexhub.task_runner import Task
+from hexhub.runtime.task_runner import Task
 
 FILE = "join-request.json"
 POLL_S = 0.1

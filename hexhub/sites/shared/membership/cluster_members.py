@@ -8,11 +8,12 @@ from contextlib import suppress
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
-from hexhub import empty_node, membership
 from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
+from hexhub.health import membership
 from hexhub.hub import Hub
+from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_join_audit
 from hexhub.storage.backfill import Backlog
 

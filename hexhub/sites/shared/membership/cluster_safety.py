@@ -6,8 +6,8 @@ import asyncio
 from contextlib import closing
 
 from cluster import NoLeader
-from hexhub import membership
 from hexhub.errors import Unavailable
+from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
 from hexhub.sites.shared.membership import storage_sharing

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from hexhub.task_runner import TaskRunner, TaskStatus
+from hexhub.runtime.task_runner import TaskRunner, TaskStatus
 
 
 def report(runner: TaskRunner) -> list[dict[str, object]]:

@@ -18,11 +18,11 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.runtime.task_runner import describe
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
 from hexhub.storage.spool import file_chunks
-from hexhub.task_runner import describe
 from hexhub.tasks.jobs import Progress, Work
 
 LISTED_MAX = 50

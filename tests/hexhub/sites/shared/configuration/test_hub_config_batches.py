@@ -24,6 +24,7 @@ from hexhub.domain.sso import group_roles
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, StateConflict
 from hexhub.formats.configuration import hub_config_file
+from hexhub.runtime.task_runner import TaskRunner
 from hexhub.schema import (
     ApplyStep,
     Membership,
@@ -36,7 +37,6 @@ from hexhub.schema import (
 )
 from hexhub.sites.shared.configuration import hub_config as applying
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks.operations import Operations
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub

@@ -7,8 +7,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster import NoLeader
-from hexhub import task_runner
-from hexhub.task_runner import Batch, BatchFailed, Task, TaskRunner, describe
+from hexhub.runtime import task_runner
+from hexhub.runtime.task_runner import Batch, BatchFailed, Task, TaskRunner, describe
 from tests.support.clock import ManualClock
 from tests.support.polling import eventually
 

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from argon2 import PasswordHasher
 
-from hexhub import passwords as passwords_module
 from hexhub.errors import Unavailable
-from hexhub.passwords import Passwords
+from hexhub.runtime import passwords as passwords_module
+from hexhub.runtime.passwords import Passwords
 from tests.hexhub.hubs import TestHub
 
 

@@ -1,0 +1,1 @@
+"""Services of one process: tasks, shared work, password hashing threads and memory."""
