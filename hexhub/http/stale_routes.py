@@ -1,7 +1,7 @@
 """The routes that a node without a leader serves with its last known permissions.
 
 Every other route refuses a credential with 503. Add a route only if a build or a reader needs it
-during an outage, and never one that shows permissions, accounts or a package's settings.
+during an outage, and never one that requires a package's owner or manages access.
 """
 
 from __future__ import annotations

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hexhub.domain.core import provenance
 from hexhub.domain.core.audit import Params, subject_id
 from hexhub.schema import Key, Organization, Package, Release, User
+from hexhub.schema.access_types import Level
 
 
 def package(row: Package) -> Params:
@@ -62,7 +63,7 @@ def organization(row: Organization) -> Params:
     return {"id": subject_id(row.created_at), "name": row.name, "billing_active": True}
 
 
-def owner(of: Package, level: str, who: Params) -> Params:
+def owner(of: Package, level: Level, who: Params) -> Params:
     """Serialize a package ownership for an audit record."""
     return {"package": package(of), "level": level, "user": who}
 

@@ -96,7 +96,7 @@ def ahead(begin):
     return reports_more
 
 
-async def test_a_comparison_finds_a_damaged_structure(members):
+async def test_a_row_comparison_detects_a_members_damaged_state_file(members):
     a, _, c = await members.three()
     await a.store.transact(fill)
     zero_pages(state_file(c.settings.directory), ROW)

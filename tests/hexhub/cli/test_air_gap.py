@@ -418,7 +418,7 @@ async def test_export_is_not_a_use_of_the_documentation(world):
     assert copies.last_used(copies.get(path)) == before
 
 
-async def test_add_skips_an_organization_package_in_a_rebar_lock(world):
+async def test_mirror_add_skips_a_hosted_private_package_in_a_rebar_lock(world):
     node, lock = await world.hub(), world.folder / "rebar.lock"
     mara = await node.hub.user("mara")
     await node.hub.organization("acme", mara)

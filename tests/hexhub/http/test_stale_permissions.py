@@ -11,6 +11,7 @@ from cluster import Node, NoLeader
 from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.http import stale_permissions, stale_routes
 from hexhub.node import app
+from hexhub.schema import PublishingRules
 from hexhub.sites import hexdocs, web
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
@@ -179,3 +180,17 @@ async def test_cached_sources_of_a_closed_hub_are_served_without_a_leader(tmp_pa
         assert f"insteadOf = {world.origin.url}/acme/lib.git" in settings
         assert "acme/new.git is not mirrored: the cluster has no leader" in settings
         assert await world.git("-C", "clone", "rev-parse", "HEAD") == commit
+
+
+async def test_pages_omit_staged_releases_without_a_leader(hub, mara, monkeypatch):
+    await hub.organization("acme", mara)
+    await hub.hub.store.transact(
+        lambda tx: tx.put(PublishingRules(repository="acme", package="", approvals=1))
+    )
+    assert (await mara.publish(package("core", "8.8.8"), repository="acme")).status == 201
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    assert "8.8.8" in (await browser.get("/")).text
+    lose_leader(monkeypatch)
+    page = await browser.get("/")
+    assert (page.status, "8.8.8" in page.text) == (200, False)

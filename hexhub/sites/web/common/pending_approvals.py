@@ -29,7 +29,7 @@ class Pending:
 async def visible(call: Call, *prefix: str) -> list[Pending]:
     """The staged releases that the caller may see, optionally of one repository and package."""
     actor, store = call.actor, call.hub.store
-    if actor.user is None:
+    if actor.user is None or call.unconfirmed:
         return []
 
     def describe(view: View, row: StagedRelease) -> Pending | None:

@@ -208,9 +208,9 @@ async def test_account_and_credential_checks_accept_only_qualifying_callers():
         True,
         False,
     ]
-    assert permissions.is_publishing_job(CORE_JOB)
-    assert not permissions.is_publishing_job(replace(CORE_JOB, token=token()))
-    assert not permissions.is_publishing_job(job("acme", "core", "project:acme/shop"))
+    assert permissions.is_package_job(CORE_JOB)
+    assert not permissions.is_package_job(replace(CORE_JOB, token=token()))
+    assert not permissions.is_package_job(job("acme", "core", "project:acme/shop"))
 
 
 async def test_public_files_of_a_closed_hub_need_a_credential_that_can_fetch():

@@ -104,6 +104,8 @@ NOT_CHANGES = {
     "batches.Apply": "each step writes its own records",
     "batches.delete_abandoned": "old rows",
     "batches.stage": "changes nothing yet",
+    "imported_facts.store_batch": "the import records each change that the facts cause",
+    "releases.delete_empty_package": "a part of a change",
     "batches.activate": "follows with changes",
     "emails.cancel_emailed_links": "a part of a change",
     "managed_accounts.forget_addresses": "a part of a change",

@@ -211,7 +211,7 @@ async def test_a_replica_matches_the_manual(tmp_path, cached):
         assert await all_upstream_paths(replica) == (documented() if cached else without_history())
 
 
-async def test_a_branch_with_its_own_rules_matches_the_manual(tmp_path):
+async def test_a_branchs_own_rules_give_each_release_state_its_documented_verdict(tmp_path):
     async with open_world(tmp_path) as world:
         branch = await world.start_branch(await world.start("central"))
         await reach_states(world, branch, cached=False)
