@@ -101,6 +101,15 @@ def test_repeating_the_commands_changes_no_setting(machines):
     assert_one_hub(machines)
 
 
+def test_a_member_is_not_restarted_with_another_hubs_secret(machines):
+    second = machines[1]
+    second.run("cp /etc/hexhub/secret ~/secret; printf %064d 0 > /etc/hexhub/secret")
+    refused = second.try_run(JOIN)
+    second.run("cat ~/secret > /etc/hexhub/secret")
+    assert (refused.code, "Do not restart it" in refused.stderr) == (5, True), refused
+    assert_one_hub(machines)
+
+
 def test_a_replacement_recovers_from_a_copy_with_an_outdated_secret(machines):
     first, second, _ = machines
     second.run("systemctl stop hexhub; rm -r /var/lib/hexhub; printf %064d 0 > /etc/hexhub/secret")

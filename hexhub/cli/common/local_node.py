@@ -141,6 +141,24 @@ class LocalNode:
             warn(f"this shell overrides {names}, but the service does not see those values")
         return self._merged
 
+    def changed_variables(self) -> list[str]:
+        """The settings in the service's environment file that differ from the running node's."""
+        if self.service is None or self.launch is None or self.running is None:
+            return []
+        started = launch_of_process(self.running.pid, self.launch.home, self.launch.directory)
+        if started is None:
+            return []
+        before, variables = started.environ, self.launch.variables
+        # The unit's own values can have specifiers, which only systemd expands.
+        edited = (
+            name
+            for name, each in variables.items()
+            if each.origin == f"file {service_paths.environment_file()}"
+            and before.get(name) != each.value
+        )
+        removed = (name for name in before.keys() - variables.keys() if name.startswith("HEXHUB_"))
+        return sorted((*edited, *removed))
+
     @cached_property
     def own_config(self) -> Config:
         """The settings with which the node starts, as far as they are known."""

@@ -131,6 +131,8 @@ def config_reload(options: Options, as_json: bool) -> None:
     was changed.
     """
     value = options.request("POST", "/config/reload")
+    if not options.is_remote:
+        value["needs_restart"] += options.local.changed_variables()
     lines = [f"{name} has changed" for name in value["changed"]]
     lines += [f"{name} needs a restart" for name in value["needs_restart"]]
     show(value, as_json, "\n".join(lines) or "nothing changed")

@@ -125,6 +125,10 @@ def check_reload(machine):
     assert machine.try_run("systemctl reload hexhub").code == 1
     machine.run('sed -i \'s/"wrong"/"warning"/\' /etc/hexhub/hexhub.toml; systemctl reload hexhub')
     assert "nothing changed" in machine.run("hexhub config reload").stdout
+    machine.run("echo HEXHUB_LOG_LEVEL=error >> /etc/hexhub/hexhub.env")
+    assert machine.try_run("systemctl reload hexhub").code == 1
+    assert "HEXHUB_LOG_LEVEL needs a restart" in machine.try_run("hexhub config reload").stdout
+    machine.run("sed -i /LOG_LEVEL/d /etc/hexhub/hexhub.env; systemctl reload hexhub")
     assert machine.run(process).stdout == before
 
 

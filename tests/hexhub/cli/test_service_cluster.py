@@ -41,6 +41,7 @@ def build(machine, dns, monkeypatch):
     monkeypatch.setattr(addresses, "local_addresses", lambda: {"10.0.0.1", "10.9.0.1", "fd00::1"})
     monkeypatch.setattr(addresses, "_source_address", lambda *_: ("10.0.0.1",))
     monkeypatch.setattr(addresses, "require_free", lambda *_: None)
+    monkeypatch.setattr(addresses, "find_listening", lambda _: None)
     machine.data.mkdir()
     (machine.data / "secret").write_text("s" * 32)
 
@@ -138,6 +139,20 @@ def test_conflicting_files_are_refused(build, machine, file, text, message):
         build()
 
 
+def test_a_new_hub_is_not_expanded_beside_a_running_cluster(build, monkeypatch):
+    monkeypatch.setattr(addresses, "find_listening", lambda peers: peers[0])
+    with pytest.raises(Failed, match="already runs a node"):
+        build()
+    assert build(environment=f"CLUSTER_JOIN={LIST}"), "the others wait for a restored hub"
+
+
+@pytest.mark.parametrize("kind", ["single", "member"])
+def test_settings_with_another_root_secret_are_refused(build, monkeypatch, kind):
+    monkeypatch.setattr(ExistingData, "has_other_secret", lambda *_: True)
+    with pytest.raises(Failed, match="Do not restart it"):
+        build(environment=SECRET, kind=kind, joins=kind == "member")
+
+
 def test_a_linked_environment_file_is_refused(build, machine):
     (machine.etc / "hexhub.env").symlink_to(machine.folder / "managed")
     with pytest.raises(Failed, match="is a link"):
@@ -171,6 +186,9 @@ async def test_the_data_of_a_stopped_node_is_classified_and_retained(tmp_path):
     assert classify() == "single"
     other_secret = load({"DATA_DIR": "data", "SECRET_KEY_BASE": "t" * 32}, checkout=tmp_path)
     assert existing_data.set_aside_if_outdated(other_secret) is None
+    own_secret = load({"SECRET_KEY_BASE": node.hub.hub.keys.root.decode()}, checkout=tmp_path)
+    data = existing_data.classify(Options(str(tmp_path / "data"), None, hub=""))
+    assert [data.has_other_secret(each) for each in (own_secret, other_secret)] == [False, True]
 
 
 @pytest.mark.parametrize(

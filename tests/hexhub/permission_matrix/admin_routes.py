@@ -224,6 +224,7 @@ LOCAL = (
     "POST /cluster/init",
     "POST /cluster/join",
     "POST /secret/rotate",
+    "GET /secret/sample",
 )
 
 

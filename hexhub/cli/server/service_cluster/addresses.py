@@ -105,11 +105,18 @@ def require_free(address: str, port: int) -> None:
         ) from None
 
 
-def require_any_reachable(peers: Sequence[Peer]) -> None:
-    """Raise Failed unless one of the cluster ports accepts a connection."""
+def find_listening(peers: Sequence[Peer]) -> Peer | None:
+    """Return the first peer whose cluster port accepts a connection."""
     for peer in peers:
         with suppress(OSError), socket.create_connection((peer.host, peer.port), CONNECT_S):
-            return
+            return peer
+    return None
+
+
+def require_any_reachable(peers: Sequence[Peer]) -> None:
+    """Raise Failed unless one of the cluster ports accepts a connection."""
+    if find_listening(peers) is not None:
+        return
     raise refusal(
         f"cannot connect to {' or '.join(map(str, peers))}: start a member and open its cluster "
         "port. To prepare this machine for a restore, add --no-start",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -79,6 +80,9 @@ def wait_until_member(node: Options, plan: Plan, timeout_s: float) -> None:
             click.echo(f"Waiting: {reason}", err=True)
         shown = reason
         time.sleep(POLL_S)
+    with suppress(Failed):  # it has no scheduled backups
+        if problem := replace(node).request("GET", "/backups")["problem"]:
+            warn(f"this node cannot create backups: {for_terminal(problem)}")
 
 
 def _find_obstacle(node: Options, plan: Plan) -> str:

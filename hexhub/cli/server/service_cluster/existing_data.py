@@ -28,6 +28,19 @@ class ExistingData:
 
     kind: Literal["none", "waiting", "blank", "single", "member", "former"]
     name: str = ""
+    sample: bytes = b""
+    """A value that its root secret decrypts."""
+
+    def has_other_secret(self, config: Config) -> bool:
+        """Whether the node could not start with the configured root secret."""
+        return _is_other_secret(config, self.sample)
+
+
+def _is_other_secret(config: Config, sample: bytes | None) -> bool:
+    secret = config.secret_key_base
+    if not (secret and sample):
+        return False
+    return encryption.decrypt(secret.reveal().encode(), settings.HASHING_KEY, sample) is None
 
 
 def classify(node: Options) -> ExistingData:
@@ -39,10 +52,11 @@ def classify(node: Options) -> ExistingData:
         return ExistingData("former")
     with _reading(directory):
         name, has_peers, is_blank = _query(node) if node.local.running else _read(directory)
+        sample = _read_sample(node, directory) if has_peers or not is_blank else b""
     if has_peers:
-        return ExistingData("member", name)
+        return ExistingData("member", name, sample)
     if not is_blank:
-        return ExistingData("single", name)
+        return ExistingData("single", name, sample)
     return ExistingData("waiting" if markers.read(directory, EVIDENCE) else "blank", name)
 
 
@@ -62,6 +76,13 @@ def _read(directory: Path) -> tuple[str, bool, bool]:
         restore_ownership(directory)  # of a new lock file
 
 
+def _read_sample(node: Options, directory: Path) -> bytes:
+    if node.local.running:
+        return bytes.fromhex(node.request("GET", "/secret/sample")["encrypted"])
+    with view_unchanged(directory, schema) as view:
+        return settings.get(view, settings.HASHING_KEY) or b""
+
+
 @contextmanager
 def _reading(directory: Path) -> Iterator[None]:
     try:
@@ -79,12 +100,10 @@ def set_aside_if_outdated(config: Config) -> Path | None:
 
     The node could not start with them. Returns their new location.
     """
-    directory, secret = config.data_dir / "cluster", config.secret_key_base
+    directory = config.data_dir / "cluster"
     with _reading(directory), view_unchanged(directory, schema) as view:
         is_unused, key = empty_node.is_unused(view), settings.get(view, settings.HASHING_KEY)
-    if not (is_unused and secret and key):
-        return None
-    if encryption.decrypt(secret.reveal().encode(), settings.HASHING_KEY, key) is not None:
+    if not (is_unused and _is_other_secret(config, key)):
         return None
     target = Path(tempfile.mkdtemp(prefix="unjoined-", dir=config.data_dir))
     rename_durably(directory, target)

@@ -64,8 +64,16 @@ def build(launch: Launch, config: Config, given: str | None, *, joins: bool, sta
     secret = _find_generated_secret(config)
     shared = {"secret_key_base_file": str(shared_secret_file())} if secret else {}
     environment = environment_file.render(launch, config, settings | shared)
+    others = [each.peer for each in machines if each.peer != own]
     if joins and starts and data.kind != "member":
-        addresses.require_any_reachable([each.peer for each in machines if each.peer != own])
+        addresses.require_any_reachable(others)
+    # Before the first expansion, no other machine can have this hub's settings.
+    is_first_expansion = data.kind == "single" and not config.cluster_join
+    if is_first_expansion and (peer := addresses.find_listening(others)):
+        raise refusal(
+            f"{peer} already runs a node, but this machine has a separate hub. If this machine "
+            f"replaces a member of that cluster, {_start_empty(config, data)}. Otherwise, stop that node"
+        )
     return Plan(joins, data, settings, environment, secret)
 
 
@@ -92,13 +100,30 @@ def _parse_members(config: Config, given: str | None) -> list[Peer]:
     return peers
 
 
+def _start_empty(config: Config, data: ExistingData) -> str:
+    # A hub claims its backup directory, where the cluster could then create no backups.
+    has_claim = isinstance(config.backup_dir, Path) and data.kind != "former"
+    backups = f" and this hub's {config.backup_dir}" if has_claim else ""
+    return (
+        f"run `systemctl stop hexhub`, move {config.data_dir}{backups} aside, copy a member's "
+        f"{service_paths.SETTINGS}, and use --join"
+    )
+
+
 def _check_data(config: Config, data: ExistingData, own: Peer, *, joins: bool) -> None:
-    start_empty = f"run `systemctl stop hexhub`, move {config.data_dir} aside, and use --join"
+    start_empty = _start_empty(config, data)
+    if data.has_other_secret(config):
+        raise refusal(
+            f"the root secret in {service_paths.SETTINGS} does not match this machine's data, so "
+            "the node would not start again. Do not restart it until you have restored the "
+            "directory from another member or from your saved copy"
+            + (f". To discard this machine's hub, {start_empty}" if data.kind == "single" else "")
+        )
     if data.kind == "former":
         raise refusal(f"this node is a former member. To add it again, {start_empty}")
     if joins and data.kind in ("blank", "single"):
         raise refusal(
-            "this machine has a hub of its own. To expand that hub, use --cluster without --join. "
+            "this machine has a hub of its own. To expand it, as after a restore, use --cluster without --join. "
             f"To discard it, {start_empty}"
         )
     if not joins and data.kind in ("none", "waiting"):
@@ -108,7 +133,8 @@ def _check_data(config: Config, data: ExistingData, own: Peer, *, joins: bool) -
         )
     if data.kind == "blank":
         raise refusal(
-            "this hub has no account, so it would wait to join another: run `hexhub user create` first"
+            "this hub has no account, so it would wait to join another: run `hexhub user create` "
+            f"first. To add this machine to another hub, {start_empty}"
         )
     if data.kind in ("single", "member") and data.name != own.name:
         raise refusal(

@@ -13,7 +13,7 @@ from cluster import ClusterError, Record, View
 from hexhub.backup import reencryption, secret, write
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import sessions
-from hexhub.domain.core import encryption
+from hexhub.domain.core import encryption, settings
 from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import Forbidden, Invalid, Unauthenticated
@@ -121,6 +121,14 @@ async def secret_status(call: Call) -> object:
         stale = not encryption.is_current(view, call.hub.keys.root)
     unreadable = None if stale else await _unreadable(call, call.hub.keys.root)
     return {"stale": stale, "unreadable": unreadable}
+
+
+@routes.get("/secret/sample", allow=LOCAL)
+@Spec(returns="{encrypted: str}")
+async def secret_sample(call: Call) -> object:
+    """Return a stored value in hexadecimal, which only this data's root secret decrypts."""
+    with call.hub.store.view() as view:
+        return {"encrypted": (settings.get(view, settings.HASHING_KEY) or b"").hex()}
 
 
 def _parse_secret(given: str) -> bytes:
