@@ -104,9 +104,10 @@ def test_repeating_the_commands_changes_no_setting(machines):
 def test_a_member_is_not_restarted_with_another_hubs_secret(machines):
     second = machines[1]
     second.run("cp /etc/hexhub/secret ~/secret; printf %064d 0 > /etc/hexhub/secret")
-    refused = second.try_run(JOIN)
+    results = [second.try_run(each) for each in (JOIN, "hexhub service install")]
     second.run("cat ~/secret > /etc/hexhub/secret")
-    assert (refused.code, "Do not restart it" in refused.stderr) == (5, True), refused
+    for refused in results:
+        assert (refused.code, "Do not restart it" in refused.stderr) == (5, True), refused
     assert_one_hub(machines)
 
 

@@ -156,7 +156,9 @@ class LocalNode:
             if each.origin == f"file {service_paths.environment_file()}"
             and before.get(name) != each.value
         )
-        removed = (name for name in before.keys() - variables.keys() if name.startswith("HEXHUB_"))
+        short = {name.upper() for name, about in declared().items() if about.bare}
+        absent = before.keys() - variables.keys()  # these include systemd's own variables
+        removed = (name for name in absent if name.startswith("HEXHUB_") or name in short)
         return sorted((*edited, *removed))
 
     @cached_property

@@ -90,6 +90,8 @@ def install(
         requested = load({}, checkout=Path.cwd(), flags=settings, launch=found.launch, check=False)
         member = plan.build(found.launch, requested, cluster, joins=join, starts=not no_start)
     _check_settings(found, settings, member.settings if member else {})
+    if member is None and not no_start:
+        plan.check_restart(load_launch(found.launch, check=False))
     try:
         _render_unit(program, [])  # refuse a customized unit before any change
         account = _create_user()

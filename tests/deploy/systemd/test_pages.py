@@ -130,6 +130,10 @@ def check_reload(machine):
     assert "HEXHUB_LOG_LEVEL needs a restart" in machine.try_run("hexhub config reload").stdout
     machine.run("sed -i /LOG_LEVEL/d /etc/hexhub/hexhub.env; systemctl reload hexhub")
     assert machine.run(process).stdout == before
+    machine.run("echo REGISTRATION=closed >> /etc/hexhub/hexhub.env; hexhub service install")
+    machine.run("sed -i /REGISTRATION/d /etc/hexhub/hexhub.env")
+    assert "REGISTRATION needs a restart" in machine.try_run("hexhub config reload").stdout
+    machine.run("hexhub service install")
 
 
 def restore_on_a_new_third_machine(machines):

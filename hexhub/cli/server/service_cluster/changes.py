@@ -83,6 +83,7 @@ def wait_until_member(node: Options, plan: Plan, timeout_s: float) -> None:
     with suppress(Failed):  # it has no scheduled backups
         if problem := replace(node).request("GET", "/backups")["problem"]:
             warn(f"this node cannot create backups: {for_terminal(problem)}")
+            warn("if a discarded hub used the backup directory, move its content elsewhere")
 
 
 def _find_obstacle(node: Options, plan: Plan) -> str:

@@ -10,7 +10,7 @@ from pathlib import Path
 from cluster.discovery import Peer, is_loopback, parse
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.node_files import READ_SETTINGS
-from hexhub.cli.framework.node import Options
+from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.server.service_cluster import addresses, environment_file, existing_data
 from hexhub.cli.server.service_cluster.addresses import Machine
 from hexhub.cli.server.service_cluster.existing_data import ExistingData
@@ -72,7 +72,8 @@ def build(launch: Launch, config: Config, given: str | None, *, joins: bool, sta
     if is_first_expansion and (peer := addresses.find_listening(others)):
         raise refusal(
             f"{peer} already runs a node, but this machine has a separate hub. If this machine "
-            f"replaces a member of that cluster, {_start_empty(config, data)}. Otherwise, stop that node"
+            f"replaces a member of that cluster, run `hexhub cluster remove {own.name}` there. "
+            f"Then {_start_empty(config, data)}. Otherwise, stop that node"
         )
     return Plan(joins, data, settings, environment, secret)
 
@@ -103,14 +104,23 @@ def _parse_members(config: Config, given: str | None) -> list[Peer]:
 def _start_empty(config: Config, data: ExistingData) -> str:
     # A hub claims its backup directory, where the cluster could then create no backups.
     has_claim = isinstance(config.backup_dir, Path) and data.kind != "former"
-    backups = f" and this hub's {config.backup_dir}" if has_claim else ""
+    backups = f" and {config.backup_dir}" if has_claim else ""
     return (
         f"run `systemctl stop hexhub`, move {config.data_dir}{backups} aside, copy a member's "
         f"{service_paths.SETTINGS}, and use --join"
     )
 
 
-def _check_data(config: Config, data: ExistingData, own: Peer, *, joins: bool) -> None:
+def check_restart(config: Config) -> None:
+    """Raise Failed if the service could not start again, because of another hub's settings."""
+    try:
+        data = existing_data.classify(Options(str(config.data_dir), None, hub=""))
+    except Failed:
+        return  # an upgrade or a repair must still restart it, and the start reports any mismatch
+    _check_secret(config, data)
+
+
+def _check_secret(config: Config, data: ExistingData) -> None:
     start_empty = _start_empty(config, data)
     if data.has_other_secret(config):
         raise refusal(
@@ -119,6 +129,11 @@ def _check_data(config: Config, data: ExistingData, own: Peer, *, joins: bool) -
             "directory from another member or from your saved copy"
             + (f". To discard this machine's hub, {start_empty}" if data.kind == "single" else "")
         )
+
+
+def _check_data(config: Config, data: ExistingData, own: Peer, *, joins: bool) -> None:
+    start_empty = _start_empty(config, data)
+    _check_secret(config, data)
     if data.kind == "former":
         raise refusal(f"this node is a former member. To add it again, {start_empty}")
     if joins and data.kind in ("blank", "single"):
