@@ -226,7 +226,7 @@ async def test_backup_download_ends_with_the_callers_access(
 
 
 async def test_no_credential_is_issued_until_all_members_are_upgraded(hub, root, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.3.0", 99)
+    monkeypatch.setattr(cluster_version, "all_members_run", lambda _, release: release < "0.3.0")
     key = {"name": "x", "user": "root", "permissions": [{"domain": "admin"}]}
     device = {"client_id": CLI_CLIENT_ID, "scope": "admin"}
     for response in (
