@@ -247,6 +247,7 @@ async def refuse_node_operations(probe):
         await probe.refuse("POST", f"{ADMIN}/{path}")
     await probe.refuse("POST", f"{ADMIN}/storage/migration/start", {"to": "s3"})
     await probe.refuse("POST", f"{ADMIN}/secret/rotate", {"secret": "fedcba9876543210" * 4})
+    await probe.refuse("GET", f"{ADMIN}/secret/sample")
     await probe.refuse("POST", f"{ADMIN}/cluster/join", target)
     await probe.refuse("POST", "/api/cluster/join", target)
     await probe.refuse("POST", "/api/cluster/leave")
