@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from hexhub.cli.server.service_cluster.refusal import MANUAL_SETUP, refusal
@@ -26,8 +25,8 @@ def render(launch: Launch, config: Config, settings: Mapping[str, str]) -> str:
         if origin not in (DEFAULT, f"file {file}"):
             raise refusal(f"{name} is set in the {origin}: move it to {file}")
     before = sources.read(file, "environment file") if file.exists() else ""
-    assignment = re.compile(rf"^[ \t]*(?:{'|'.join(replaced)})[ \t]*=.*\n?", re.MULTILINE)
-    kept = assignment.sub("", before if before[-1:] in "\n" else f"{before}\n")
+    lines = before.removesuffix("\n").split("\n") if before else []
+    kept = "".join(f"{line}\n" for line in lines if line.partition("=")[0].strip() not in replaced)
     after = kept + "".join(f"{name}={value}\n" for name, value in added.items())
     variables, _ = systemd.parse_environment(before)
     others = {name: value for name, value in variables.items() if name not in replaced}
