@@ -31,8 +31,8 @@ pytestmark = [pytest.mark.mix, pytest.mark.timeout(900)]
 PRIVATE = "/repos/acme/tarballs/inner-1.0.0.tar"
 WITHOUT_GRACE = """
 import runpy
-import hexhub.sites.operator.maintenance.storage
-hexhub.sites.operator.maintenance.storage.GRACE_MIN_S = 0
+import hexhub.sites.operator
+hexhub.sites.operator.storage.GRACE_MIN_S = 0
 runpy.run_module("hexhub", run_name="__main__", alter_sys=True)
 """
 """Objects in MinIO cannot be backdated, so the nodes accept a sweep of objects of any age."""

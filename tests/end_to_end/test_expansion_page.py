@@ -104,7 +104,7 @@ def test_repeating_the_commands_changes_no_setting(machines):
 def test_a_member_is_not_restarted_with_another_hubs_secret(machines):
     second = machines[1]
     second.run("cp /etc/hexhub/secret ~/secret; printf %064d 0 > /etc/hexhub/secret")
-    results = [second.try_run(each) for each in (JOIN, "hexhub service install")]
+    results = [second.try_run(f"hexhub service install {each}") for each in ("--join", "")]
     second.run("cat ~/secret > /etc/hexhub/secret")
     for refused in results:
         assert (refused.code, "Do not restart it" in refused.stderr) == (5, True), refused

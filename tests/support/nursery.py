@@ -240,8 +240,8 @@ def _preload() -> None:
 
 def _use_cheap_password_hashes() -> None:
     """A real hash takes as long as a node's start. Nodes that begin anew still compute them."""
-    from hexhub.runtime import passwords
-
+    package = "hexhub" if Path("hexhub/passwords.py").exists() else "hexhub.runtime"  # since 0.7.0
+    passwords = importlib.import_module(f"{package}.passwords")
     cheap = {"time_cost": 1, "memory_cost": 8, "parallelism": 1}
     passwords.PasswordHasher = partial(passwords.PasswordHasher, **cheap)
 
