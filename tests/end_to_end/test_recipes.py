@@ -263,7 +263,11 @@ def test_the_air_gap_recipe_builds_without_the_upstream(lab: Lab, hub: Hub) -> N
 
             _transfer(hub, far)
             assert "no differences" in far.run(import_)
-            check = 'curl -s -H "Authorization: $HUB_KEY" --data-binary @mix.lock localhost:4000/api/check'
+            create = "key create gate --user mara --permission api:read --permission repositories"
+            key = far.machine.try_run(f".venv/bin/hexhub {create}").stdout.strip()
+            check = (
+                f"curl -s -H 'Authorization: {key}' -X POST -T mix.lock localhost:4000/api/check"
+            )
             findings = json.loads(isolated.try_run(check).stdout)["findings"]
             kinds = [{one["kind"] for one in each["reasons"]} for each in findings]
             assert sorted("retired" in each for each in kinds if "advisory" in each) == [
