@@ -143,23 +143,30 @@ class LocalNode:
 
     def changed_variables(self) -> list[str]:
         """The settings in the service's environment file that differ from the running node's."""
-        if self.service is None or self.launch is None or self.running is None:
+        if self.service is None or self.running is None:
             return []
-        started = launch_of_process(self.running.pid, self.launch.home, self.launch.directory)
-        if started is None:
+        launch, pid = self.service.launch, self.running.pid
+        if (started := launch_of_process(pid, launch.home, launch.directory)) is None:
             return []
-        before, variables = started.environ, self.launch.variables
-        # The unit's own values can have specifiers, which only systemd expands.
-        edited = (
-            name
-            for name, each in variables.items()
-            if each.origin == f"file {service_paths.environment_file()}"
-            and before.get(name) != each.value
-        )
+        before = started.environ
+        if not self.service.problem:
+            # The unit's own values can have specifiers, which only systemd expands.
+            file = f"file {service_paths.environment_file()}"
+            after = {
+                name: each.value if each.origin == file else before.get(name)
+                for name, each in launch.variables.items()
+            }
+        elif os.environ.get("MAINPID") == str(pid):
+            # The service's user cannot read the file, but systemd has read it for ExecReload.
+            after = {**{name: before.get(name) for name in launch.variables}, **os.environ}
+        else:
+            return []
         short = {name.upper() for name, about in declared().items() if about.bare}
-        absent = before.keys() - variables.keys()  # these include systemd's own variables
-        removed = (name for name in absent if name.startswith("HEXHUB_") or name in short)
-        return sorted((*edited, *removed))
+        return sorted(
+            name
+            for name in {*before, *after}
+            if (name.startswith("HEXHUB_") or name in short) and before.get(name) != after.get(name)
+        )
 
     @cached_property
     def own_config(self) -> Config:
