@@ -180,3 +180,13 @@ async def test_a_copy_into_an_earlier_one_may_retain_a_blocked_tarball(hubs, tmp
     await hubs.source.export()
     await hubs.import_(folder=shutil.copytree(hubs.source.acme, copy, dirs_exist_ok=True))
     assert await hubs.status() == 403
+
+
+async def test_the_hub_ignores_older_facts_from_a_concurrent_import(hubs):
+    older = json.loads((hubs.source.acme / FACTS_FILE).read_text())["packages"]["core"]
+    await hubs.source.retire()
+    await hubs.transfer()
+    body = {"package": "core", "facts": older}
+    await hubs.inside.post(f"{ADMIN}/import/facts?repository=acme", body)
+    state = await hubs.inside.mara.get(f"{ADMIN}/import/package?repository=acme&package=core")
+    assert state.value["facts"]["releases"]["1.0.0"].get("retirement") == ["security", "Update"]

@@ -137,7 +137,7 @@ async def import_facts(call: Call, *, package: str, facts: dict[str, Any]) -> ob
     """Store a package's entry from `hexhub-export.json`, unless the hub has a newer one."""
     key = target_repository(call), package
     parsed = await asyncio.to_thread(imported_facts.parse, package, facts, call.now)
-    while await call.hub.store.transact(imported_facts.store_batch, *key, parsed):
+    while await call.hub.store.transact_in_thread(imported_facts.store_batch, *key, parsed):
         pass
     return {"state": "imported"}
 
