@@ -55,13 +55,14 @@ class Page:
     """A rendered page, which is cached for all readers and so contains nothing about a hub.
 
     `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
-    pairs.
+    pairs. `code_spans` has each section's inline code, by its URL.
     """
 
     title: str
     parts: list[Markup | SnippetBlock]
     contents: list[tuple[str, str]]
     sections: list[Item]
+    code_spans: dict[str, list[str]]
 
 
 async def page(name: str) -> Page | None:
@@ -106,6 +107,10 @@ def _render(name: str) -> Page:
     headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
     title = _text(tokens[headings[0] + 1])
     sections = _sections(name, title, tokens, headings)
+    code_spans = {
+        section.ref: _code_spans(tokens[start:end])
+        for section, (start, end) in zip(sections, pairwise([*headings, len(tokens)]), strict=True)
+    }
     blocks = _extract_snippets(tokens)
     html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
     for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
@@ -119,7 +124,7 @@ def _render(name: str) -> Page:
     parts: list[Markup | SnippetBlock] = [first]
     for block, text in zip(blocks, rest, strict=True):
         parts += block, text
-    return Page(title, parts, contents, sections)
+    return Page(title, parts, contents, sections, code_spans)
 
 
 def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:
@@ -146,6 +151,11 @@ def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -
         )
         for start, end in zip(headings, [*headings[1:], len(tokens)], strict=True)
     ]
+
+
+def _code_spans(tokens: list[Token]) -> list[str]:
+    children = (child for token in tokens for child in token.children or ())
+    return [child.content for child in children if child.type == "code_inline"]
 
 
 def _text(token: Token) -> str:

@@ -47,7 +47,8 @@ def _search(pages: dict[str, manual.Page], query: str) -> list[Hit]:
     global _searcher
     if _searcher is None:
         terms = vocabulary.load()
-        _searcher = Searcher(split_pages(pages, terms.topics), terms)
+        spans = {ref: each for page in pages.values() for ref, each in page.code_spans.items()}
+        _searcher = Searcher(split_pages(pages, terms.topics), terms, spans)
     return _searcher.search(query)
 
 

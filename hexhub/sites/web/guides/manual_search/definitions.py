@@ -49,6 +49,10 @@ class Definitions:
         names = NAME.findall(text)
         return self._find_command([name.lower() for name in names]) or self._find_setting(names)
 
+    def is_command(self, text: str) -> bool:
+        """Whether the text starts with a subcommand, such as `cluster join`."""
+        return tuple(text.split()[:2]) in self._commands
+
     def _find_command(self, words: list[str]) -> Definition | None:
         if words[:1] != [PROGRAM]:
             # Without the program's name, a single word such as `backup` is a topic.

@@ -10,6 +10,7 @@ from hexhub.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
 from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches
+from hexhub.sites.web.guides.manual_search.messages import Messages
 from hexhub.sites.web.guides.manual_search.query import VERSION, QueryParser, Term
 from hexhub.sites.web.guides.manual_search.topics import TopicScorer
 from hexhub.sites.web.guides.manual_search.vocabulary import Vocabulary
@@ -27,8 +28,8 @@ TITLE_TERM_WEIGHT = 0.2
 """A term in the page's title applies to all its sections, so it barely selects one."""
 HEADING_BONUS = 4.0
 """Added to a section's score if the query names its whole heading, which BM25 does not detect."""
-DEFINITION_POSITION = 1
-"""The entry of a named setting or command follows at most one task page."""
+PROMOTED_POSITION = 1
+"""A quoted message, or the entry of a named setting or command, follows at most one task page."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,10 +48,16 @@ class Hit:
 class Searcher:
     """Searches a set of pages. Every method blocks, and one thread at a time may call them."""
 
-    def __init__(self, pages: Mapping[str, Sequence[Item]], vocabulary: Vocabulary) -> None:
+    def __init__(
+        self,
+        pages: Mapping[str, Sequence[Item]],
+        vocabulary: Vocabulary,
+        code_spans: Mapping[str, Sequence[str]],
+    ) -> None:
         self._index = Index(pages, vocabulary.topics)
         self._parser = QueryParser(self._index, vocabulary)
         self._definitions = Definitions(self._index.sections)
+        self._messages = Messages(self._index, code_spans, self._definitions, vocabulary.stop_words)
         self._topic_scorer = TopicScorer(self._index, vocabulary.stop_words)
         self._stop_words = vocabulary.stop_words
         self._page_weights = vocabulary.page_weights
@@ -68,14 +75,13 @@ class Searcher:
         terms = self._parser.parse(text)
         matches = [find_matches(self._index, term) for term in terms]
         pages = self._rank_pages(matches)
-        hits = [self._hit(self._best_section(page, matches), terms) for page in pages]
+        sections = [self._best_section(page, matches) for page in pages]
+        hits = [self._hit(section, terms) for section in sections]
+        if quoting := self._messages.find(text):
+            best = min(quoting, key=lambda each: [*sections, each].index(each))
+            _promote(hits, self._hit(best, terms))
         if definition := self._definitions.find(text):
-            page = self._index.sections[definition.section][0]
-            position = DEFINITION_POSITION
-            if page in pages:
-                position = min(position, pages.index(page))
-                del hits[pages.index(page)]
-            hits.insert(position, self._hit(definition.section, terms, definition.excerpt))
+            _promote(hits, self._hit(definition.section, terms, definition.excerpt))
         return hits[:RESULTS_MAX]
 
     def _rank_pages(self, matches: Sequence[Matches]) -> list[str]:
@@ -127,6 +133,13 @@ class Searcher:
         phrases = [phrase for term in terms for phrase in term.variants]
         excerpt = excerpt or self._index.excerpt(number, phrases)
         return Hit(section.kind, section.ref, section.title, excerpt)
+
+
+def _promote(hits: list[Hit], hit: Hit) -> None:
+    """Put a hit near the top, in place of another hit on its page."""
+    position = [*(each.kind for each in hits), hit.kind].index(hit.kind)
+    del hits[position : position + 1]
+    hits.insert(min(position, PROMOTED_POSITION), hit)
 
 
 def _weigh_sections(sections: Sequence[tuple[str, Item]]) -> list[float]:

@@ -94,6 +94,48 @@ async def test_common_questions_find_their_section_among_the_first_three(questio
     assert any(link.startswith(f"/help/manual/{section}") for link in links), links
 
 
+ERROR_TABLES = {
+    "developers": ["mix deps.get fails with {}", "{} after changing mix.exs and mix.lock"],
+    "gleam": ["git clone in CI prints {}"],
+    "operations/cluster": ["hexhub serve: {}", "docker compose log says {}"],
+    "operations/remote-administration": ["hexhub apply hub.yaml prints {}"],
+    "operations/storage": ["hexhub org delete: {}"],
+}
+ERROR_TABLE = re.compile(r"^\| (?:mix prints|Error|Message[^|]*) \|.*\n((?:\|.*\n)+)", re.M)
+
+
+@pytest.mark.parametrize("page", ERROR_TABLES)
+async def test_error_messages_are_found_beside_a_frequent_command_or_file_name(page):
+    rows = "".join(ERROR_TABLE.findall((manual.DIRECTORY / f"{page}.md").read_text()))
+    messages = re.findall(r"^\| `([^` ]+ [^`]+)`", rows, re.M)
+    assert messages
+    pages = await manual.run(manual.pages)
+    texts = {section.ref: section.text for each in pages.values() for section in each.sections}
+    missed = []
+    for message in messages:
+        for template in ERROR_TABLES[page]:
+            query = template.format(message.replace("acme", "globex").replace("my_package", "oak"))
+            if not any(
+                message in texts[hit.ref] for hit in (await manual_search.search(query))[:3]
+            ):
+                missed.append(query)
+    assert missed == []
+
+
+@pytest.mark.parametrize(
+    ("query", "section"),
+    [
+        ("mix.lock checksum mismatch", "developers#errors-when-fetching"),
+        ("mix hex.repo add fingerprint mismatch", "developers#errors-when-fetching"),
+        ("mix hex.publish in github actions not authorized", "developers#errors-when-publishing"),
+        ("mix deps.get solving failed", "clients#repo-or-organization"),
+    ],
+)
+async def test_part_of_an_error_message_finds_its_section(query, section):
+    links = [hit.ref for hit in (await manual_search.search(query))[:3]]
+    assert f"/help/manual/{section}" in links
+
+
 async def page_names():
     return set(await manual.run(manual.pages))
 
@@ -156,7 +198,7 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
 
     pages = {"upgrade": page("upgrade", "Upgrade to 0.4.0"), "disk": page("disk", "Limit a b c d")}
     pages |= {name: [Item(name, name, name, "Other text.")] for name in "xyz"}
-    hits = Searcher(pages, vocabulary.load()).search("quota")
+    hits = Searcher(pages, vocabulary.load(), {}).search("quota")
     assert [hit.ref for hit in hits] == ["disk#a", "upgrade#a"]
 
 
