@@ -169,5 +169,6 @@ class ImportedRelease(Record, kw_only=True):
     version: str
     state: str = "published"
     checksum: str | None = None
+    docs: str | None = None
     retirement: tuple[str, str | None] | None = None
     blocked: str | None = None

@@ -30,7 +30,7 @@ NO_FACTS = (
 )
 NOT_COVERED = (
     "is on the hub, but not covered by this export, so its advisories, retirements and removals "
-    "were not compared. If it came from the source, export once without --lock"
+    "were not compared. If the source still has it, export once without --lock"
 )
 
 
@@ -106,9 +106,22 @@ class FactsImport:
             )
             return stored, list(self._confirmed(releases, stored, is_older=True))
         self._on_hub[name] = hub.advisories
+        if self._file and self._file.is_complete:
+            self._report_omitted(name, own, {*hub.releases, *(each.version for each in releases)})
         if own != stored and not self._dry_run:
             await self._store(name, own)
         return own, list(self._confirmed(releases, own, is_older=False))
+
+    def _report_omitted(self, name: str, facts: PackageFacts, present: set[str]) -> None:
+        for version, fact in facts.releases.items():
+            if fact.state == "published" and version not in present:
+                self._report.tolerate(
+                    f"{name}-{version}.tar",
+                    f"is not imported, because the source blocks it ({fact.blocked}): "
+                    "to transfer it, export with --include-blocked"
+                    if fact.blocked
+                    else f"is in the source, but not in this export: {TRANSFER_AGAIN}",
+                )
 
     def _confirmed(
         self, releases: list[SourceRelease], facts: PackageFacts, *, is_older: bool

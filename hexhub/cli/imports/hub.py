@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from contextlib import suppress
 from dataclasses import dataclass
 
 from hexhub.cli.imports import registry_index, source
@@ -63,6 +64,14 @@ class HubSource:
         signed = self._client.repository
         if self._scope.only_public and signed is not None and signed != "hexpm":
             raise source.repository_required(f"the source is the repository {signed[:100]!a}")
+
+    async def signed_repository(self) -> str | None:
+        for name in self._scope.packages:
+            if self._client.repository is None:
+                with suppress(Malformed):  # `releases` reports it
+                    await self._client.package(name)
+        self._check_repository()
+        return self._client.repository
 
     async def has_package(self, name: str) -> bool:
         if name in self._names or not self._scope.packages:

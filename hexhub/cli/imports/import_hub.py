@@ -13,7 +13,13 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json
-from hexhub.cli.imports.importing import dry_run, import_, repository_option, user_option
+from hexhub.cli.imports.importing import (
+    dry_run,
+    import_,
+    rename_option,
+    repository_option,
+    user_option,
+)
 from hexhub.cli.imports.report import ImportReport
 from hexhub.errors import Malformed
 
@@ -60,6 +66,7 @@ if TYPE_CHECKING:
 @click.option("--docs/--no-docs", default=True, show_default=True, help="Import documentation too.")
 @click.option("--owners/--no-owners", default=True, show_default=True, help="Import owners too.")
 @repository_option
+@rename_option
 @user_option
 @dry_run
 @as_json
@@ -78,6 +85,7 @@ def hub(
     docs: bool,
     owners: bool,
     repository: str | None,
+    rename: bool,
     user: str,
     dry_run: bool,
     as_json: bool,
@@ -96,6 +104,7 @@ def hub(
     from hexhub.cli.imports.hub import HubSource, ImportScope
     from hexhub.cli.imports.journal import Journal
     from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
+    from hexhub.cli.imports.renaming import Renaming
     from hexhub.cli.imports.source import SourceUnavailable
     from hexhub.cli.imports.source_client import connect_source
     from hexhub.cli.imports.target import Target
@@ -110,16 +119,11 @@ def hub(
         async with connect_source(place, ca_file, patient=True) as client:
             await client.trust(pem, fingerprint, tls=trust_tls)
             source = HubSource(client, scope, journal, report)
-            await Pipeline(source, target, report, user=user, dry_run=dry_run).run()
+            await Pipeline(source, target, report, user=user, dry_run=dry_run).run(Renaming(rename))
             if client.tls_only:
                 report.warnings["signature"] = (
                     f"{len(client.tls_only)} registry files have no valid signature, and were "
                     "authenticated by HTTPS alone"
-                )
-            if repository == "hexpm" and client.repository not in (None, repository):
-                report.warnings["repository"] = (
-                    f"the source is {client.repository}, but the target is the public "
-                    "repository: use --repository for an organization"
                 )
 
     try:

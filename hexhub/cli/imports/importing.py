@@ -30,6 +30,9 @@ repository_option = click.option(
 user_option = click.option(
     "--user", required=True, help="The publisher for packages without a local owner."
 )
+rename_option = click.option(
+    "--rename", is_flag=True, help="Confirm that --repository differs from the source's repository."
+)
 dry_run = click.option("--dry-run", is_flag=True, help="Validate without importing.")
 
 
@@ -39,12 +42,19 @@ dry_run = click.option("--dry-run", is_flag=True, help="Validate without importi
     "--repository",
     help="The repository to import into. Required unless the registry is signed for hexpm.",
 )
+@rename_option
 @user_option
 @dry_run
 @as_json
 @click.pass_obj
 def static(
-    options: Options, folder: Path, repository: str | None, user: str, dry_run: bool, as_json: bool
+    options: Options,
+    folder: Path,
+    repository: str | None,
+    rename: bool,
+    user: str,
+    dry_run: bool,
+    as_json: bool,
 ) -> None:
     """Import a static registry built by `mix hex.registry build`.
 
@@ -52,6 +62,7 @@ def static(
     """
     from hexhub.cli.imports.facts import FactsImport
     from hexhub.cli.imports.pipeline import Pipeline
+    from hexhub.cli.imports.renaming import Renaming
     from hexhub.cli.imports.static import default_repository, open_static
     from hexhub.cli.imports.target import Target
 
@@ -60,7 +71,8 @@ def static(
     repository = default_repository(source) if repository is None else repository
     target = Target(options, repository)
     facts = FactsImport(folder, target, report, dry_run=dry_run)
-    asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run, facts=facts).run())
+    pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run, facts=facts)
+    asyncio.run(pipeline.run(Renaming(rename, folder)))
     report.finish(as_json=as_json, dry_run=dry_run)
 
 

@@ -80,6 +80,9 @@ class PhoenixBackup:
     async def names(self) -> list[str]:
         return sorted(self._listed)
 
+    async def signed_repository(self) -> str | None:
+        return None
+
     async def has_package(self, name: str) -> bool:
         return name in self._listed
 

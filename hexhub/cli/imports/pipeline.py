@@ -19,6 +19,7 @@ from hexhub.cli.imports.comparison import Difference, Expected, Resolution
 from hexhub.cli.imports.dependencies import check_dependencies
 from hexhub.cli.imports.facts import FactsImport
 from hexhub.cli.imports.preview import Preview
+from hexhub.cli.imports.renaming import Renaming
 from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
     NO_DOCS,
@@ -44,6 +45,10 @@ PREVIEW_COUNTS = {
     "retirement/remove": "retirement would be removed",
     "owner/remove": "owner would be removed",
 }
+ADVISORY_MISSING = (
+    "is not copied, so the hub's rules and gate ignore it: "
+    "import its OSV record with `hexhub advisory import`"
+)
 LIMITED = (
     "a hub before 0.4.0 cannot report dependency repositories, retirement reasons, owners or "
     "docs checksums: upgrade it, and run this again"
@@ -72,7 +77,7 @@ class Pipeline:
         self._roles: dict[str, str] | None = None
         self._done = self._failures = 0
 
-    async def run(self) -> None:
+    async def run(self, renaming: Renaming | None = None) -> None:
         """Fill the report. Raises Failed if the hub is unavailable or refuses the caller."""
         names = await self._source.names()
         accounts = await self._target.accounts()
@@ -92,6 +97,8 @@ class Pipeline:
                 f"create it with `hexhub org create {self._target.repository} --admin {self._user}`"
             )
             return
+        if renaming:
+            await renaming.check(self._source, names, self._target, self._report)
         await self._import_accounts()
         if self._facts:
             await self._facts.start()
@@ -163,6 +170,9 @@ class Pipeline:
         hub, facts = await self._target.read(name), None
         if self._facts:
             facts, found = await self._facts.apply(name, found, hub)
+        else:
+            for id in {id for each in found for id in each.advisories} - hub.advisories:
+                self._report.tolerate(f"advisory {id} of {name}", ADVISORY_MISSING)
         absent = await check_dependencies(self._source, self._target, self._report, name, found)
         releases = {each.version: self._localize(name, each, absent) for each in found}
         for each in found:
@@ -264,6 +274,8 @@ class Pipeline:
                 report.warnings[label] = (
                     "has no account: create the user or organization, and run this again"
                 )
+            elif any(each.name == username and not each.active for each in self._source.accounts):
+                report.warnings[label] = "is not imported, because the user is inactive"
             else:
                 report.skipped[label] = f"there is no user {username}"
         return {user: level for user, level in owners.items() if user not in unknown}
@@ -306,7 +318,7 @@ class Pipeline:
             await self._write(expected, repair, {"version": version, **body})
         await self._import_retirement(expected, release, hub)
         try:
-            if self._source.has_docs:
+            if self._source.has_docs or expected.facts:
                 await self._import_docs(expected, release, hub)
         except (Unverifiable, Malformed) as error:
             self._report.unverified[f"docs of {name} {version}"] = str(error)
@@ -375,10 +387,12 @@ class Pipeline:
             return
         # Docs are unsigned and can be replaced, so only a download can verify them.
         body = await self._source.docs(name, version)
-        if body is None:
-            expected.docs[version] = NO_DOCS
+        checksum = NO_DOCS if body is None else hashlib.sha256(body).hexdigest()
+        # The newest facts outrank an archive from an older or incomplete transfer.
+        fact = expected.facts.of(version) if expected.facts else None
+        expected.docs[version] = (fact.docs or NO_DOCS) if fact and fact.checksum else checksum
+        if body is None or checksum != expected.docs[version]:
             return
-        expected.docs[version] = hashlib.sha256(body).hexdigest()
         difference = next(comparison.compare_docs(expected, version, hub), None)
         if difference is None:
             self._report.counts["docs there"] += 1

@@ -45,7 +45,8 @@ class ImportReport:
         summary = ", ".join(f"{len(items)} {label}" for label, items in problems.items() if items)
         if lines and not summary and not dry_run:
             exact = "The comparison with the source found no differences."
-            lines.append(exact if self.is_exact else "The import is complete. Read its warnings.")
+            inexact = "The hub may differ from the source. Read the warnings."
+            lines.append(exact if self.is_exact else inexact)
         value = {
             "counts": dict(self.counts),
             "skipped": self.skipped,

@@ -81,6 +81,9 @@ class Source(Protocol):
     async def names(self) -> list[str]:
         """Return the packages to import."""
 
+    async def signed_repository(self) -> str | None:
+        """Return the repository that the source is signed for. Call `names` first."""
+
     async def has_package(self, name: str) -> bool:
         """Return whether the source lists a package, even outside the selection."""
 

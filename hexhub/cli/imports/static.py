@@ -87,6 +87,9 @@ class _Directory:
         self._docs = _list_files(folder, "docs/*.tar.gz")
         self.has_docs = bool(self._docs)
 
+    async def signed_repository(self) -> str | None:
+        return None
+
     async def confirms_organization(self, name: str) -> bool:
         return False
 
@@ -169,6 +172,9 @@ class StaticRegistry(_Directory):
         if self._key is None:
             return envelope.read_unverified(body, size_max=FILE_SIZE_MAX)
         return envelope.unseal(body, self._key, size_max=FILE_SIZE_MAX)
+
+    async def signed_repository(self) -> str | None:
+        return min(self.signed_repositories(), default=None)
 
     def signed_repositories(self) -> set[str]:
         """Return the repositories that the packages' entries name, or else `names`."""

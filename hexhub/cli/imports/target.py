@@ -86,8 +86,10 @@ class Target:
 
     async def owning_organizations(self) -> frozenset[str]:
         """Return the organizations that can own a package here. Only public packages have one."""
-        if self.repository != PUBLIC:
-            return frozenset()
+        return await self.organizations() if self.repository == PUBLIC else frozenset()
+
+    async def organizations(self) -> frozenset[str]:
+        """Return the hub's organizations."""
         if self._organizations is None:
             rows = await self._request("GET", "/orgs")
             self._organizations = frozenset(row["name"] for row in rows)

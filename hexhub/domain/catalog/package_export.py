@@ -178,6 +178,7 @@ def build_facts(
     )
     return ExportFacts(
         format=FORMAT,
+        is_complete=is_complete,
         packages={name: _package_facts(view, export, name) for name in sorted(covered)},
         advisories=list(chain.from_iterable(records)),
     )
@@ -204,6 +205,7 @@ def _release_fact(row: Release, state: State, block: release_rules.Verdict | Non
     return ReleaseFact(
         state=state,
         checksum=row.outer_checksum.hex(),
+        docs=row.docs_checksum.hex() if row.docs_checksum else None,
         retirement=(row.retirement.reason, row.retirement.message) if row.retirement else None,
         blocked=block.why[:REASON_LENGTH_MAX] if block else None,
     )

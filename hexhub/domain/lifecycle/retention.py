@@ -202,7 +202,9 @@ def _unneeded(view: View, row: Retention, package: str, now: datetime) -> list[R
     old = [
         each
         for each in covered[row.keep :]
-        if not each.brought_back and now - each.content_date > age
+        if not each.brought_back
+        and now - each.content_date > age
+        and release_usage.is_known(each, now)
     ]
     if not old:
         return []

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 
 from cluster import View
-from hexhub.schema import PUBLIC, Downloads, ProjectLock, ProjectRelease
+from hexhub.schema import PUBLIC, Downloads, ProjectLock, ProjectRelease, Release
 
 RECENT_DOWNLOAD = timedelta(days=90)
+
+
+def is_known(release: Release, now: datetime) -> bool:
+    """Whether the hub has seen a release's recent use. An import copies its date, but no downloads."""
+    was_imported = release.provenance is None and release.updated_at > release.created_at
+    return not was_imported or now - release.updated_at > RECENT_DOWNLOAD
 
 
 class Usage:

@@ -28,7 +28,9 @@ class ReleaseFact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
     state: State = "published"
     checksum: Text | None = None
-    """The tarball's SHA-256. Without it, the retirement is unknown too."""
+    """The tarball's SHA-256. Without it, the docs and the retirement are unknown too."""
+    docs: Text | None = None
+    """The SHA-256 of the docs archive."""
     retirement: tuple[Text, Text | None] | None = None
     """The reason and the message."""
     blocked: Text | None = None
@@ -61,6 +63,8 @@ class ExportFacts(_Header, frozen=True, kw_only=True):
 
     packages: dict[str, PackageFacts]
     advisories: list[Any]
+    is_complete: bool = False
+    """Whether the export selected every release, instead of those in lock files."""
     versions_sha256: str | None = None
     """The checksum of the `versions` file of the same export."""
 

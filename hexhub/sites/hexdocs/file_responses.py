@@ -21,6 +21,7 @@ from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
 
 TYPES = {
+    "htm": "text/html; charset=utf-8",
     "html": "text/html; charset=utf-8",
     "xhtml": "text/html; charset=utf-8",
     "css": "text/css; charset=utf-8",

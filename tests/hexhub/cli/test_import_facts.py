@@ -12,7 +12,7 @@ from hexhub.schema import ExpiredRelease, Release
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.export_site import ADMIN, CORE, Site
 from tests.hexhub.mirror.release_checks import add_rules
-from tests.hexhub.packages import package
+from tests.hexhub.packages import docs, package
 from tests.support.advisories import record
 from tests.support.locks import mix_lock
 
@@ -190,3 +190,53 @@ async def test_the_hub_ignores_older_facts_from_a_concurrent_import(hubs):
     await hubs.inside.post(f"{ADMIN}/import/facts?repository=acme", body)
     state = await hubs.inside.mara.get(f"{ADMIN}/import/package?repository=acme&package=core")
     assert state.value["facts"]["releases"]["1.0.0"].get("retirement") == ["security", "Update"]
+
+
+@pytest.mark.parametrize("target", ["acme", "hexpm"])
+async def test_another_organizations_directory_needs_confirmation(hubs, target):
+    for site in (hubs.source, hubs.inside):
+        await site.node.hub.organization("beta", site.mara)
+    await hubs.source.post("/api/repos/beta/publish", data=package("payroll"))
+    await hubs.source.export()
+    folder, path = hubs.source.folder / "repos/beta", f"/api/repos/{target}/packages/payroll"
+    command = ("import", "static", str(folder), f"--repository={target}", "--user=mara")
+    refused = await hubs.inside.node(*command)
+    assert (refused.code, "--rename" in refused.err) == (2, True)
+    assert (await hubs.inside.mara.get(path)).status == 404
+    assert (await hubs.inside.node(*command, "--rename")).code == 0
+    assert (await hubs.inside.mara.get(path)).status == 200
+    repeated = await hubs.inside.node(*command)
+    assert (repeated.code, "the source is beta" in repeated.out) == (0, True)
+
+
+async def test_a_sibling_directory_is_refused_before_its_organization_exists(hubs):
+    await hubs.source.node.hub.organization("beta", hubs.source.mara)
+    await hubs.source.post("/api/repos/beta/publish", data=package("core", "3.0.0"))
+    await hubs.source.export()
+    await hubs.import_(folder=hubs.source.folder / "repos/beta", code=2)
+    assert "no differences" in await hubs.import_()
+
+
+async def test_a_release_that_a_complete_export_omits_is_reported(hubs):
+    await hubs.source.publish()
+    for site in (hubs.source, hubs.inside):
+        await site.block()
+    assert "no differences" in await hubs.transfer(hubs.only_web())
+    output = await hubs.transfer()
+    assert re.search("core-3.0.0.tar: .* --include-blocked", output)
+    assert "no differences" not in output
+    assert "no differences" in await hubs.transfer("--include-blocked")
+
+
+async def test_docs_are_compared_with_the_newest_export(hubs, tmp_path):
+    await hubs.source.post(f"{CORE}/1.0.0/docs", data=docs("first"))
+    await hubs.source.export()
+    older = shutil.copytree(hubs.source.acme, tmp_path / "older")
+    shutil.rmtree(hubs.source.acme / "docs")
+    assert "docs of core 1.0.0: missing on the hub" in await hubs.import_(code=10)
+    await hubs.source.post(f"{CORE}/1.0.0/docs", data=(corrected := docs("corrected")))
+    await hubs.transfer(hubs.only_web())
+    await hubs.import_(folder=older)
+    assert (await hubs.inside.mara.get("/repos/acme/docs/core-1.0.0.tar.gz")).body == corrected
+    await hubs.source.mara.delete(f"{CORE}/1.0.0/docs")
+    assert "docs of core 1.0.0: on the hub only" in await hubs.transfer(code=10)

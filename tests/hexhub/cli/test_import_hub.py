@@ -6,7 +6,7 @@ import json
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -16,14 +16,19 @@ import pytest_asyncio
 
 from cluster import Transaction
 from hexhub.cli.imports import source_client
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import retention
+from hexhub.formats.advisories import osv
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.signatures import verification
-from hexhub.schema import Mail, Owner, Release
+from hexhub.schema import Mail, Owner, Release, Retention
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, Output, operated
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirrors import mirroring
 from tests.hexhub.packages import Requirement, docs, package
+from tests.support.advisories import record
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -325,3 +330,31 @@ async def test_an_owning_organization_is_confirmed_outside_the_repository_url(
     assert done.code == 0, done
     with two.node.hub.hub.store.view() as view:
         assert [row.username for row in view.scan(Owner, "hexpm", "yew")] == ["growers"]
+
+
+async def test_an_advisory_that_is_not_copied_is_reported(two):
+    async def advise(hub):
+        records = [osv.read(record("A-1", "flawed"))]
+        await hub.store.transact(advisories.put, OPERATOR, records, hub.now())
+
+    await two.mara.publish(package("flawed"))
+    await advise(two.source.hub)
+    _, report = await two("--package=flawed", "--no-owners")
+    assert "advisory import" in report["warnings"]["advisory A-1 of flawed"]
+    await advise(two.node.hub.hub)
+    _, report = await two("--package=flawed", "--no-owners")
+    assert report["warnings"] == {}
+
+
+async def test_retention_waits_90_days_for_the_downloads_of_imported_releases(two):
+    for version in ("1.0.0", "2.0.0"):
+        await two.mara.publish(package("aged", version))
+    await two.source.hub.store.transact(_age, "aged", "1.0.0", datetime(2020, 1, 1, tzinfo=UTC))
+    await two("--package=aged", "--no-owners")
+    await two.node("retention", "set", "hexpm/aged", "--keep=1", "--keep-days=1", "--only=all")
+    hub = two.node.hub.hub
+    with hub.store.view() as view:
+        (policy,) = view.scan(Retention)
+        for days, expired in ((89, []), (91, ["1.0.0"])):
+            later = hub.now() + timedelta(days=days)
+            assert retention.releases_to_expire(view, policy, "aged", later) == expired

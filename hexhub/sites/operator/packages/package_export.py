@@ -170,7 +170,10 @@ async def sign_lists(call: Call, *, packages_: dict[str, str]) -> object:
 
 
 @routes.post("/package-export/facts", allow=WRITE)
-@Spec(returns="{format: int, packages: {'*': object}, advisories: [object]}", query=EXPORT)
+@Spec(
+    returns="{format: int, packages: {'*': object}, advisories: [object], is_complete~: bool}",
+    query=EXPORT,
+)
 async def read_facts(call: Call, *, packages_: list[str], complete: bool) -> StreamResponse:
     """Return the advisories, retirements and removals of `packages`, whatever the rules block.
 
