@@ -127,6 +127,9 @@ async def apply_if_needed(
     structlog.get_logger().info(
         "hub configuration applied", file=str(of.path), changes=len(changes)
     )
+    for change in changes:
+        for warning in change.warnings:
+            structlog.get_logger().warning("hub configuration warning", reason=warning)
     return await apply_if_needed(hub, files, digest)
 
 

@@ -231,10 +231,20 @@ def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None
     # Fail before prompting if the user is unknown.
     options.request("GET", "/keys", query={"user": name})
     what = f"the account {name} (the username cannot be reused)"
-    if not consent.confirm(what, as_json, asks_always=True):
+    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
+    warning = (
+        f"{name} is suspended, which ends with the account. If the user can still sign in at an SSO "
+        "provider, they can create a new account: deactivate them there first."
+    )
+    warnings = [warning] if name.lower() in suspended else []
+    if not consent.confirm(what, as_json, asks_always=True, warnings=warnings):
         return
     value = options.request("POST", f"/users/{quote_segment(name)}/delete")
-    show(value, as_json, f"Deleted user {name}")
+    show(
+        value | ({"warnings": warnings} if warnings and consent.yes else {}),
+        as_json,
+        f"Deleted user {name}",
+    )
 
 
 COMMANDS = (user,)

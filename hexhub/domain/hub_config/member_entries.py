@@ -34,6 +34,14 @@ def resolve(view: View, name: Name) -> Name:
     return where, user.username if user else who
 
 
+def is_first_address(view: View, user: User, address: str) -> bool:
+    """Whether the account was created with this email address."""
+    return any(
+        row.action == "email.add" and row.params["email"] == address
+        for row in view.scan(AuditRecord, events.format_timestamp(user.created_at))
+    )
+
+
 def restore_warnings(view: View, organization: str, who: str) -> list[str]:
     """Warn if an applied file names a user, also by email address. This reads all managed items."""
     try:

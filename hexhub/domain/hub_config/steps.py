@@ -38,7 +38,7 @@ class Change:
     """For a reserved or allowed name: the cached upstream packages that are no longer served."""
     suggestions: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    """For a rule that matches nothing, as in `typed_names.Match`."""
+    """For a change that may miss its target, as in `typed_names.Match`."""
 
 
 class CurrentItems:

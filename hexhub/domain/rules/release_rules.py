@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase, translate
 from typing import Any, TypeAlias
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version, managed_items, typed_names
+from hexhub.domain.core import audit, cluster_version, typed_names
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import license_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
@@ -330,14 +330,13 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
 
 def remove(
     tx: Transaction, origin: Origin, id: str, now: datetime, repository: str = PUBLIC
-) -> list[str]:
-    """Remove a rule, and return warnings. Raises NotFound."""
+) -> None:
+    """Remove a rule. Raises NotFound."""
     rule = tx.get(Rule, repository, rule_names.stored_id(id))
     if rule is None:
         raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
-    return managed_items.removal_warnings(tx, "rule", (repository, rule.id))
 
 
 def _audit_params(rule: Rule) -> dict[str, Any]:

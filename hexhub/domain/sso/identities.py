@@ -146,6 +146,15 @@ def find_suspended_by_address(view: View, address: str, issuer: str) -> User | N
     return next((user for user in suspended if _sso_address(view, user) == address.lower()), None)
 
 
+def find_provisioned_by_address(view: View, address: str) -> User | None:
+    """Find the unused account that SCIM created with this address, and that only SSO can open."""
+    user = users.find_by_address(view, address) if address else None
+    if user is None or user.password_hash is not None or of_user(view, user.username):
+        return None
+    accounts = view.find(ScimAccount, "user", user.username)
+    return user if any(not each.unlinked for each in accounts) else None
+
+
 def _sso_address(view: View, user: User) -> str | None:
     """Return an SSO user's primary address. Others do not count: a user can type anybody's."""
     used_sso = user.password_hash is None or of_user(view, user.username) is not None

@@ -277,7 +277,7 @@ def params(row: Hook) -> audit.Params:
         "format": row.format,
         "events": list(row.events),
         "active": row.off is None,
-    }
+    } | ({"name": row.name} if row.name else {})
 
 
 def page_path(organization: str) -> str:

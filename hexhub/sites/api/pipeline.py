@@ -14,6 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.api import access, deprecations, rate_limiting
+from hexhub.sites.shared.configuration import managed_warnings
 
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
@@ -51,7 +52,10 @@ async def _respond(call: Call, handler: Handler) -> StreamResponse:
         _set_client_message(call)
         await _authorize(call)
         parameters.reject_unsupported_dry_run(call)
-        return await handler(call)
+        response = await handler(call)
+        if call.route.method != "GET" and not call.route.allow.operator and not _is_upload(call):
+            managed_warnings.warn_in_header(call, call.origin)
+        return response
     except (HubError, ClusterError) as error:
         return _error_response(call, error)
 

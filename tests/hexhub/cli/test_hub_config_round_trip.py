@@ -13,6 +13,7 @@ import pytest
 
 from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.hub_config.config_items import KINDS
 from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTED
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
@@ -70,6 +71,29 @@ mirror source add https://github.com/tailwindlabs
 upstream add oban https://repo.example --org acme --public-key FOLDER/key.pem --key-file FOLDER/license --package oban_pro --skip-test
 notice set Soon --level fatal
 apply -f FOLDER/more.yaml
+"""
+MANUAL_CHANGES = """
+org publishing acme --secret-scan block
+package publishing hexpm/acorn --secret-scan-ignore other/**
+retention remove acme
+retention remove hexpm/acorn
+quota set acme --packages 1
+rules advisory low
+rules remove 'retired *'
+package release acme_*
+package disallow acme/jason
+policy delete acme strict
+publisher only hexpm/acorn --off
+issuer remove company
+advisory revoke acme/shop CVE-2026-1234
+sso map developers acme:read
+sso remove platform
+hook switch HOOK off
+hook secret HOOK
+hook remove HOOK
+mirror source remove https://github.com/tailwindlabs
+upstream remove oban --yes
+notice clear
 """
 ONLY_IN_FILES = """
 organizations: {acme: {seats: 9, members: {nora: read}, packages: {core: {trusted_only: true}}}}
@@ -159,17 +183,40 @@ def test_the_manual_lists_every_exclusion():
     assert [label for label in labels if label.lower() not in section] == []
 
 
-async def test_a_round_trip_preserves_every_exported_field(hubs, tmp_path):
-    old, new = hubs
+async def configure(hubs, tmp_path):
+    """Give the first hub every kind of item."""
     for node in hubs:
         assert (await (await node.hub.key("mara", "api")).publish(package("acorn"))).status == 201
     files = {"policy.json": json.dumps(POLICY), "key.pem": PEM.decode(), "license": "paid"}
     for name, text in (files | {"more.yaml": ONLY_IN_FILES}).items():
         write_config(tmp_path, text, name)
-    expires = f"{old.hub.hub.now().year + 1}-01-01"
+    expires = f"{hubs[0].hub.hub.now().year + 1}-01-01"
     lines = COMMANDS.replace("FOLDER", str(tmp_path)).replace("EXPIRES", expires)
-    await run(old, *lines.strip().splitlines(), CI_SECRET=KEY)
+    await run(hubs[0], *lines.strip().splitlines(), CI_SECRET=KEY)
 
+
+async def test_a_manual_change_of_every_managed_kind_names_the_file(hubs, tmp_path):
+    node, _ = hubs
+    await configure(hubs, tmp_path)
+    assert "hub.yaml" not in (await run(node, "notice set Later")).err
+    await copy(node, node, tmp_path)
+    with node.hub.hub.store.view() as view:
+        hook = next(row.id for row in view.scan(s.Hook) if row.name)
+    warned = ""
+    for line in MANUAL_CHANGES.replace("HOOK", hook).strip().splitlines():
+        output = await run(node, line)
+        assert output.err.count("hub.yaml manages") == 1, line
+        warned += output.err
+    # test_reported_effects.py covers the first two, and no command changes the others.
+    others = {"member", "publisher", "organization", "seats", "removed issuer"}
+    assert {kind.word for kind in KINDS if f"'{kind.word}" not in warned} == others
+    secrets = {"CI_SECRET": KEY, "REPOSITORY_OBAN_KEY": "paid"}
+    assert "manages" not in (await run(node, f"apply -f {tmp_path}/hub.yaml", **secrets)).err
+
+
+async def test_a_round_trip_preserves_every_exported_field(hubs, tmp_path):
+    old, new = hubs
+    await configure(hubs, tmp_path)
     before = exported_rows(old)
     for stored, rows in before.items():
         assert rows, f"add a command that fills {stored}"

@@ -10,6 +10,7 @@ import pytest
 from hexhub.cli.doctor import check_rules
 from hexhub.cli.framework.node import Options
 from hexhub.domain.core import cluster_version
+from hexhub.domain.sso import group_roles
 from hexhub.errors import Unavailable
 from hexhub.mirror.cache import cache_index
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
@@ -316,3 +317,52 @@ async def test_a_prefetch_accepts_a_vendors_package(scene):
     await scene.run("mirror add oban/oban_pro")
     assert "tarballs/oban_pro-1.0.0" in (await scene.run("mirror show oban/oban_pro")).out
     assert (await scene.node("mirror", "add", "oban/oban_pro", "jason")).code == 2
+
+
+async def apply_warnings(scene, acme, options="", **public):
+    changes = await apply(scene, {"organizations": {"acme": acme}, **public}, options)
+    return " ".join(warning for each in changes for warning in each.get("warnings", ()))
+
+
+async def test_a_protection_for_an_unknown_package_names_its_likely_target(scene):
+    right, wrong = ({name: {"trusted_only": True}} for name in ("billing", "biling"))
+    assert "mean acme/billing?" in await apply_warnings(scene, {}, "--dry-run", packages=right)
+    assert "mean acme/billing?" in await apply_warnings(scene, {"packages": wrong})
+    assert await apply_warnings(scene, {"packages": right}) == ""
+
+
+async def test_an_apply_reports_a_role_that_a_group_retains(scene):
+    hub = scene.hub.hub
+    await scene.run("sso map developers acme:write")
+    await hub.store.transact(
+        group_roles.apply, "olaf", ("developers",), group_roles.OIDC, hub.now()
+    )
+    assert await apply_warnings(scene, {"members": {"olaf": "admin"}}) == ""
+    assert "still has the write role" in await apply_warnings(scene, {"members": {"olaf": "read"}})
+    warnings = await apply_warnings(scene, {"members": {"olav": "read"}}, "--prune")
+    assert "olaf is still a member" in warnings
+    assert "Did you mean olaf?" in warnings
+
+
+async def test_an_apply_reports_an_address_that_a_user_added(scene):
+    browser = await browser_of(scene, "guest")
+    await browser.send("/dashboard/emails", "/dashboard/emails", email="nora@example.org")
+    for address, is_reported in {"nora@example.org": True, "guest@example.org": False}.items():
+        warnings = await apply_warnings(scene, {"members": {address: "admin"}}, "--dry-run")
+        assert ("guest is the intended member" in warnings) == is_reported
+
+
+async def test_a_form_that_changes_a_managed_item_names_the_file(scene):
+    await apply(scene, {"rules": ["deny jason"]})
+    browser = await browser_of(scene, "root", admin=True)
+    await browser.send("/admin/rules", "/admin/rules/remove")
+    page = (await browser.get("/admin/rules")).text
+    assert "Rule removed." in page
+    assert "hub.yaml manages" in page
+
+
+async def test_deleting_a_suspended_user_warns_that_the_suspension_ends(scene):
+    await scene.hub.user("vera")
+    assert "suspended" not in (await scene.run("user delete vera --dry-run")).err
+    await scene.run("user suspend vera")
+    assert "can create a new account" in (await scene.run("user delete vera --yes")).err

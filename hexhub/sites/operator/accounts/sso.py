@@ -18,7 +18,6 @@ from hexhub.sites.operator.framework.paging import list_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import sso_status
-from hexhub.sites.shared.configuration.hub_config import mapping_warnings
 from hexhub.tasks.sso_group_roles import (
     BATCH_SIZE,
     NEXT,
@@ -187,15 +186,11 @@ async def put(call: Call, *, group: str, right: str) -> object:
 
 
 @routes.post("/sso/groups/remove", allow=WRITE)
-@Spec(returns={"removed": [GROUP], "people=changed_users": "int", "warnings": "[str]"})
+@Spec(returns={"removed": [GROUP], "people=changed_users": "int"})
 async def remove(call: Call, *, group: str, right: str | None) -> object:
     """Remove a group's mapping to `right`, or all its mappings, with immediate effect."""
     store = call.hub.store
     given = None if right is None else group_roles.parse(right)
     rows = await store.transact(group_roles.remove, operator_origin(call), group, given, call.now)
     people = await apply_removal(store, rows, call.now)
-    return {
-        "removed": [_shown(row) for row in rows],
-        "people": people,
-        "warnings": mapping_warnings(call.hub, rows),
-    }
+    return {"removed": [_shown(row) for row in rows], "people": people}

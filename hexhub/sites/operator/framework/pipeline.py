@@ -22,6 +22,7 @@ from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator.framework.error_details import explain_error
 from hexhub.sites.operator.framework.specs import check_parameters
 from hexhub.sites.operator.framework.suggestions import add_suggestions
+from hexhub.sites.shared.configuration import managed_warnings
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""
@@ -64,7 +65,13 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
             if call.hub.node.replica and _changes_tables(call):
                 # A transaction that finds nothing to change is not validated against the log.
                 await call.hub.store.barrier()
-        return await handler(call)
+        response = await handler(call)
+        if (
+            behavior_of(call.route.method, call.route.pattern.removeprefix(ADMIN_API)).scope
+            is Scope.CLUSTER
+        ):
+            managed_warnings.warn_in_header(call, operator_origin(call))
+        return response
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
         if isinstance(detailed, NotFound):

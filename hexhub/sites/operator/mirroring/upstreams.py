@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from hexhub.domain.hub_config import upstream_items
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -14,7 +13,6 @@ from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.configuration import upstreams
-from hexhub.sites.shared.configuration.hub_config import removal_warnings
 
 routes = Routes(operator_pipeline)
 
@@ -68,12 +66,11 @@ async def change(call: Call) -> object:
 
 
 @routes.delete("/upstreams/{name}", allow=WRITE)
-@Spec(returns="{name: str, warnings: [str]}")
+@Spec(returns="{name: str}")
 async def remove(call: Call) -> object:
     """Remove an upstream, its rules and its cached files."""
-    warnings = removal_warnings(call.hub, upstream_items.UPSTREAM, call.path["name"])
     await upstreams.remove(call.hub, operator_origin(call), call.path["name"])
-    return {"name": call.path["name"], "warnings": warnings}
+    return {"name": call.path["name"]}
 
 
 @routes.get("/upstreams/{name}/test", allow=READ)

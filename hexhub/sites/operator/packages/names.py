@@ -9,7 +9,6 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core.typed_names import Match
-from hexhub.domain.hub_config import config_items
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -20,7 +19,6 @@ from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import name_changes
-from hexhub.sites.shared.configuration.hub_config import removal_warnings
 
 routes = Routes(operator_pipeline)
 
@@ -73,7 +71,7 @@ async def allow(call: Call, *, repository: str, name: str, wins: str | None) -> 
 
 
 @routes.delete("/names/allowed/{repository}/{name}", allow=WRITE)
-@Spec(returns="{repository: str, name: str, withholds: [str], warnings: [str]}")
+@Spec(returns="{repository: str, name: str, withholds: [str]}")
 async def disallow(call: Call) -> object:
     """Revoke the exception for a name that also exists upstream."""
     repository, name = call.path["repository"], call.path["name"]
@@ -81,8 +79,7 @@ async def disallow(call: Call) -> object:
     await call.hub.store.transact(
         upstream_names.disallow, operator_origin(call), repository, name, call.now
     )
-    warnings = removal_warnings(call.hub, config_items.ALLOWED_NAME, repository, name)
-    return {"repository": repository, "name": name, "withholds": withholds, "warnings": warnings}
+    return {"repository": repository, "name": name, "withholds": withholds}
 
 
 @routes.get("/names/clashes", allow=READ)

@@ -93,14 +93,12 @@ async def review(call: Call) -> StreamResponse:
 
 
 @routes.post("/rules/remove", allow=WRITE)
-@Spec(returns="{id: str, repository: str, warnings: [str]}")
+@Spec(returns="{id: str, repository: str}")
 async def remove(call: Call, *, id: str, repository: str | None) -> object:
     """Remove a rule."""
     where, id = release_rules.split_id(id, repository)
-    warnings = await call.hub.store.transact(
-        release_rules.remove, operator_origin(call), id, call.now, where
-    )
-    return {"id": id, "repository": where, "warnings": warnings}
+    await call.hub.store.transact(release_rules.remove, operator_origin(call), id, call.now, where)
+    return {"id": id, "repository": where}
 
 
 @routes.post("/rules/lock", allow=READ)

@@ -13,7 +13,7 @@ import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
 from hexhub.derived import table_scans
-from hexhub.domain.core import encryption, managed_items, validation
+from hexhub.domain.core import encryption, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import (
     batches,
@@ -23,19 +23,19 @@ from hexhub.domain.hub_config import (
     member_entries,
     table_exports,
 )
-from hexhub.domain.hub_config.config_items import ALLOWED_NAME, GROUP, Name, Parts
+from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
 from hexhub.domain.hub_config.steps import Change, Step
 from hexhub.domain.operations.batches import Started
-from hexhub.domain.rules import release_rules, upstream_names
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
-from hexhub.schema import AllowedName, ApplyStep, GroupMapping, Membership, ReservedName, SetUpPart
-from hexhub.sites.shared.configuration import name_changes, rule_effects
+from hexhub.schema import AllowedName, ApplyStep, Membership, ReservedName, SetUpPart
+from hexhub.sites.shared.configuration import apply_warnings, name_changes
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.tasks import sso_group_roles
 
@@ -68,19 +68,8 @@ async def apply(
         replace(each, withholds=tuple(withheld.get((each.kind, each.name), ())))
         for each in ((await request.dry_run()).changes if plan else await request.apply())
     ]
-    await _add_rule_warnings(hub, changes, now)
+    await apply_warnings.add_warnings(hub, changes, wanted["member"], now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
-
-
-async def _add_rule_warnings(hub: Hub, changes: list[Change], now: datetime) -> None:
-    added = {at: each for at, each in enumerate(changes) if each.kind == "rule" and each.after}
-    rules = await asyncio.to_thread(
-        lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
-    )
-    for at, match in zip(added, await rule_effects.review(hub, rules), strict=True):
-        changes[at] = replace(
-            changes[at], suggestions=tuple(match.suggestions), warnings=tuple(match.warnings)
-        )
 
 
 async def _withheld(
@@ -126,18 +115,6 @@ async def role_warnings(hub: Hub, member: Membership) -> list[str]:
         return []
     item = f"the role of {member.username} in {member.organization}"
     return [f"hub.yaml manages {item}. Change that entry too, or the next apply restores its role."]
-
-
-def removal_warnings(hub: Hub, kind: str, *name: str) -> list[str]:
-    """Return a warning if the next apply would restore a removed item."""
-    with hub.store.view() as view:
-        return managed_items.removal_warnings(view, kind, name)
-
-
-def mapping_warnings(hub: Hub, removed: Iterable[GroupMapping]) -> list[str]:
-    """Return one warning if the next apply would restore any mapping of a group."""
-    found = (removal_warnings(hub, GROUP, row.group, row.organization) for row in removed)
-    return next(filter(None, found), [])
 
 
 async def export_config(hub: Hub) -> HubFile:

@@ -139,7 +139,7 @@ async def _in_use(call: Call, repository: str) -> str:
 async def remove_rule(call: Call) -> StreamResponse:
     """Remove a rule."""
     where = form_text(call, "repository") or PUBLIC
-    warnings = await call.hub.store.transact(
+    await call.hub.store.transact(
         release_rules.remove, call.origin, form_text(call, "id"), call.now, where
     )
-    return pages.redirect("/admin/rules", warnings=warnings)
+    return pages.redirect("/admin/rules")

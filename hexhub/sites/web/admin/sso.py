@@ -20,7 +20,6 @@ from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, SignInResult
 from hexhub.schema import Organization, User
 from hexhub.sites.shared.accounts import sso_status
-from hexhub.sites.shared.configuration.hub_config import mapping_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -146,7 +145,7 @@ async def remove_mapping(call: Call) -> StreamResponse:
     group = form_text(call, "group")
     removed = await store.transact(group_roles.remove, call.origin, group, given, call.now)
     await apply_removal(store, removed, call.now)
-    return pages.redirect(ADDRESS, warnings=mapping_warnings(call.hub, removed))
+    return pages.redirect(ADDRESS)
 
 
 # The SSO callback renders these pages after a test sign-in, which creates no session.

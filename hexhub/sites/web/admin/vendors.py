@@ -6,14 +6,12 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.operations.upstreams import fingerprint
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.sites.shared.configuration import upstreams
-from hexhub.sites.shared.configuration.hub_config import removal_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -87,9 +85,8 @@ async def test(call: Call) -> StreamResponse:
 @routes.post("/vendors/{name}/remove", allow=pipeline.WRITE_ACCESS)
 async def remove(call: Call) -> StreamResponse:
     """Remove an upstream, its rules and its cached files."""
-    warnings = removal_warnings(call.hub, UPSTREAM, call.path["name"])
     await upstreams.remove(call.hub, call.origin, call.path["name"])
-    return pages.redirect(PATH, message="Upstream removed.", warnings=warnings)
+    return pages.redirect(PATH, message="Upstream removed.")
 
 
 def _request(call: Call) -> upstreams.Request:

@@ -13,6 +13,7 @@ from urllib.parse import quote, unquote
 from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
+from hexhub.sites.shared.configuration import managed_warnings
 
 COOKIE = "hexhub-flash"
 MAX_AGE_S = 60
@@ -74,7 +75,9 @@ def attach(
     """
     if message is None:
         message = MESSAGES.get(call.route.pattern, DEFAULT)
-    text = quote("\n".join((message, *warnings)), safe="")[:ENCODED_SIZE_MAX]
+    text = quote("\n".join((message, *warnings, *_managed_warnings(call))), safe="")[
+        :ENCODED_SIZE_MAX
+    ]
     response.set_cookie(
         COOKIE,
         f"{text}:{_signature(call, response.headers['Location'], text)}",
@@ -84,6 +87,18 @@ def attach(
         samesite="Lax",
         secure=call.hub.url.startswith("https://"),
     )
+
+
+def for_result_page(call: Call | None) -> str:
+    """Return the warnings of a form that responds with a page instead of a redirect."""
+    warnings = _managed_warnings(call) if call else []
+    return "\n".join((DEFAULT, *warnings)) if warnings else ""
+
+
+def _managed_warnings(call: Call) -> list[str]:
+    is_form = call.session is not None and call.request.method == "POST"
+    warning = managed_warnings.find_warning(call, call.origin) if is_form else None
+    return [f"{warning}."] if warning else []
 
 
 def read(call: Call | None) -> str:

@@ -175,7 +175,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "csrf": browser_sessions.csrf_token(call) if call else "",
         "hub": call.hub if call else None,
         "notice": _notice(call) if call else None,
-        "flash": flash.read(call),
+        "flash": flash.read(call) or flash.for_result_page(call),
         "now": call.now if call else None,
         "query": str(call.query.get("search", "")) if call else "",
         "form_saved": form_state.is_saved(call),

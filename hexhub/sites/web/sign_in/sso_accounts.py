@@ -42,6 +42,13 @@ routes = Routes(form_pipeline)
 
 NO_PENDING_SIGN_IN = "This sign-in has expired or was started in another browser. Sign in again."
 SUSPENDED = "Your email address belongs to a suspended account. Contact an administrator."
+NOT_MATCHED = (
+    "Your sign-in does not match the account with your email address. Contact an administrator."
+)
+WRONG_SCIM_CLAIM = (
+    "SCIM created this account for the email address of a sign-in whose claim differs; "
+    "correct HEXHUB_OIDC_SCIM_CLAIM, or delete the account if it belongs to another user"
+)
 UNPROVEN_ADDRESS = (
     "the provider did not verify an email address that hub.yaml lists, so its role is pending; "
     "confirm the address, and run `hexhub user verify-email NAME`"
@@ -154,6 +161,10 @@ async def _create(
     proved = person.address_verified and address == person.address
     with hub.store.view() as view:
         is_listed = address == person.address and pending_members.is_pending(view, address.lower())
+        provisioned = identities.find_provisioned_by_address(view, person.address)
+    if provisioned:  # the directory would deactivate that account instead of the new one
+        hub.auth.sso.failures.record(WRONG_SCIM_CLAIM, call.now, provisioned.username)
+        return login.form(call, newcomer.back, NOT_MATCHED, 403)
     # The provider's address counts, because the form accepts any other.
     holder = await table_scans.read_in_thread(
         hub.store, identities.find_suspended_by_address, person.address, person.issuer

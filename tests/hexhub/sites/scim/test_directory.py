@@ -114,6 +114,13 @@ async def test_the_scim_matching_claim_is_configurable(tmp_path):
             assert [each.username for each in view.scan(Identity)] == ["mara"]
 
 
+async def test_a_wrong_scim_claim_cannot_lead_to_a_second_account(directory):
+    await directory.add("mara", "object-1")
+    address = row(directory, User, "mara").primary.address
+    _, page = await directory.sign_in("m.lee", "1", oid="object-1", email=address)
+    assert (page.status, "does not match the account" in page.text) == (403, True)
+
+
 async def test_groups_grant_roles_mapped_by_name_or_id(directory):
     hub = directory.hub
     boss = await hub.user("boss")

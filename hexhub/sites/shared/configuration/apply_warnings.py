@@ -1,0 +1,96 @@
+"""Warns about the changes of an apply that probably miss their target."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import datetime
+
+from cluster import View
+from hexhub.derived import table_scans
+from hexhub.domain.accounts import memberships, viewers
+from hexhub.domain.catalog.typed_packages import SPELLING_SEARCHES_MAX, Intent, PackageResolver
+from hexhub.domain.core.typed_names import Match, similar
+from hexhub.domain.hub_config import member_entries
+from hexhub.domain.hub_config.config_items import Name
+from hexhub.domain.hub_config.steps import Change
+from hexhub.domain.rules import release_rules
+from hexhub.formats.configuration import group_advice
+from hexhub.hub import Hub
+from hexhub.schema import GroupRole, User
+from hexhub.sites.shared.configuration import rule_effects
+
+
+async def add_warnings(
+    hub: Hub, changes: list[Change], members: Iterable[Name], now: datetime
+) -> None:
+    """Add the warnings to their changes. `members` are the file's entries, as written."""
+    added = {at: each for at, each in enumerate(changes) if each.kind == "rule" and each.after}
+    rules = await asyncio.to_thread(
+        lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
+    )
+    found = dict(zip(added, await rule_effects.review(hub, rules), strict=True))
+    found |= await table_scans.read_in_thread(hub.store, _review_packages, changes)
+    unproven = () if hub.confirm_addresses else members
+    found |= await table_scans.read_in_thread(hub.store, _review_members, changes, unproven)
+    for at, match in found.items():
+        changes[at] = replace(
+            changes[at], suggestions=tuple(match.suggestions), warnings=tuple(match.warnings)
+        )
+
+
+def _review_packages(view: View, changes: list[Change]) -> dict[int, Match]:
+    """A protection may precede a first release, so an unknown package is not an error."""
+    positions = {
+        each.name[:2]: at
+        for at, each in enumerate(changes)
+        if each.sign != "-" and each.kind.startswith(("package ", "publisher"))
+    }
+    if not positions:
+        return {}
+    found: dict[int, Match] = defaultdict(Match)
+    resolver = PackageResolver(view, viewers.UNRESTRICTED, {})
+    for (repository, name), at in positions.items():
+        known = resolver.resolve(repository, name, Intent.EXACT)
+        if not known.matched:
+            problem = f"{repository}/{name} is not published, so its settings have no effect yet"
+            found[at].warn(problem, known.suggestions)
+    return found
+
+
+def _review_members(
+    view: View, changes: list[Change], unproven: Iterable[Name]
+) -> dict[int, Match]:
+    found: dict[int, Match] = defaultdict(Match)
+    addresses = {member_entries.resolve(view, each): each[1] for each in unproven if "@" in each[1]}
+    pending: dict[int, str] = {}
+    for at, change in enumerate(changes):
+        if change.kind != member_entries.KIND:
+            continue
+        where, who = change.name
+        user, group = view.get(User, who), view.get(GroupRole, where, who)
+        address = addresses.get(change.name, "").lower()
+        if group and change.sign == "-":
+            found[at].warnings.append(group_advice.still_member(who, where))
+        elif group and change.sign == "~" and _outranks(group.role, change.after):
+            found[at].warnings.append(group_advice.still_has_role(who, group.role))
+        elif change.sign == "-":
+            continue
+        elif user is None:
+            pending[at] = who
+        elif address and not member_entries.is_first_address(view, user, address):
+            found[at].warn(
+                f"{address} was added to the account {who} later, and this hub sends no "
+                f"verification email. Check that {who} is the intended member"
+            )
+    usernames = [user.username for user in view.scan(User)] if pending else []
+    for at, who in list(pending.items())[:SPELLING_SEARCHES_MAX]:
+        if close := similar(who, usernames):
+            found[at].warn(f"{who} has no account, so the role is pending", close)
+    return found
+
+
+def _outranks(role: str, other: str) -> bool:
+    return other in memberships.ROLES and memberships.highest(role, other) != other
