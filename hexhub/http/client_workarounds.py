@@ -42,6 +42,11 @@ def is_hex(agent: str) -> bool:
     return _HEX_VERSION.search(agent) is not None
 
 
+def is_rebar3(agent: str) -> bool:
+    """Whether this is rebar3."""
+    return "(rebar3/" in agent
+
+
 def crashes_on_message(agent: str) -> bool:
     """Whether `x-hex-message` crashes this client: Hex 2.1.0 and later, before 2.5.0."""
     return _MESSAGE_CRASHES.search(agent) is not None

@@ -17,14 +17,14 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
+from hexhub.errors import Forbidden, HubError, NotFound, RefusedByRule, Unauthenticated
 from hexhub.formats.repository import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
 from hexhub.mirror.client.hub_detection import HUB_KEY_TYPE
 from hexhub.schema import PUBLIC, Policy
-from hexhub.sites import repo_mirror
+from hexhub.sites import repo_mirror, repo_refusals
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.content import archives
@@ -44,16 +44,29 @@ async def _repo(call: Call, handler: Handler) -> StreamResponse:
     if call.route.pattern in PRINTED_DOCS_ROUTES and (url := _docs_url_for_browser(call)):
         return Response(status=302, headers={"Location": url, "Cache-Control": "no-store"})
     try:
-        if call.route.allow is READER:
-            await _require_fetch(call)
-            if (upstream := call.hub.upstreams.get(archives.repository(call))) is not None:
-                path = call.route.pattern.partition("{repository}/")[2].format_map(call.path)
-                return await repo_mirror.serve_named(call, upstream.mirror, path)
-            if call.route.pattern.startswith(UPSTREAMS):
-                raise NotFound
-        return await handler(call)
+        if call.route.allow is not READER:
+            return await handler(call)
+        await _require_fetch(call)
+        if (
+            call.route.pattern.startswith(UPSTREAMS)
+            and call.hub.upstreams.get(archives.repository(call)) is None
+        ):
+            raise NotFound
+        return await _serve_reader(call, handler)
     except (HubError, ClusterError) as error:
         return responses.error_text(call, error)
+
+
+async def _serve_reader(call: Call, handler: Handler) -> StreamResponse:
+    try:
+        if (upstream := call.hub.upstreams.get(archives.repository(call))) is not None:
+            path = call.route.pattern.partition("{repository}/")[2].format_map(call.path)
+            return await repo_mirror.serve_named(call, upstream.mirror, path)
+        return await handler(call)
+    except (NotFound, RefusedByRule) as error:
+        if (response := await repo_refusals.replace_cached_copy(call, error)) is None:
+            raise
+        return response
 
 
 def _docs_url_for_browser(call: Call) -> str | None:

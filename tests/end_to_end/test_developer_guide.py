@@ -58,9 +58,12 @@ def test_mix_prints_the_documented_fetch_errors(node, target, machine):
     machine.run("mix deps.get && rm -r deps ~/.hex/packages")
     node.command("rules", "deny", "my_package", "--repository", "acme")
     try:
-        check(machine, "mix deps.get", "Package fetch failed and no cached copy available")
+        check(machine, "mix deps.get", "Unknown package version my_package")
     finally:
         node.command("rules", "remove", "deny my_package", "--repository", "acme")
+    machine.run("mix deps.get && rm -r deps ~/.hex/packages")
+    node.command("key", "revoke", "fetch", "--user", "mara")
+    check(machine, "mix deps.get", "Package fetch failed and no cached copy available")
 
 
 def test_a_failed_repository_setup_is_repaired_by_repeating_it(node, target, machine):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import base64
 import functools
 import json as json_module
+import re
 import sys
 import traceback
 from collections.abc import AsyncIterator, Mapping
@@ -49,6 +50,9 @@ JSON = "application/json"
 signing_key.load_private_key = functools.cache(signing_key.load_private_key)
 """All hubs of a test process bring the same key. To test its numbers was half of their start."""
 AGENT = "hex_core/0.19.0 hex/2.5.0 (elixir/1.18.0) (OTP/27) (erts/15.0)"
+ENTRY_AGENT = "hex_core/0.19.0 (OTP/27) (erts/15.0)"
+"""mix receives 200 for a blocked package too, so a test of the status must not send its agent."""
+REGISTRY_ENTRY = re.compile(r"(/repo)?(/repos/[^/]+)?/packages/[^/]+")
 
 
 @dataclass(frozen=True)
@@ -94,7 +98,7 @@ class Person:
         headers: Mapping[str, str] | None = None,
     ) -> Response:
         """Ask as this person. `json` or `erlang` is a body in that format, `data` a raw one."""
-        sent = {"User-Agent": AGENT}
+        sent = {"User-Agent": ENTRY_AGENT if REGISTRY_ENTRY.fullmatch(path) else AGENT}
         if self.authorization is not None:
             sent["Authorization"] = self.authorization
         if erlang is not None:

@@ -64,6 +64,11 @@ Process.monitor(Hex.Registry.Server)
 try do
   Hex.Registry.Server.prefetch(entries)
   for {repo, name} <- entries, do: {:ok, _} = Hex.Registry.Server.versions(repo, name)
+
+  for {repo, name} <- private,
+      Hex.Registry.Server.versions(repo, name) == {:ok, []},
+      do: Mix.raise("Every release of #{repo}/#{name} is blocked or removed.")
+
   report.("verified #{Hex.version()}")
 catch
   # Hex prints most causes. Older versions raise a signature error in the server instead.

@@ -7,6 +7,7 @@ import pytest
 from cluster import NoLeader
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.schema import ReleaseFacts, ReleaseFlag
+from tests.hexhub.hubs import AGENT
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases, settle
 from tests.hexhub.mirror.releases.outages import unavailable
 from tests.support.hex_upstream import LISTS
@@ -67,6 +68,13 @@ async def test_an_old_entry_does_not_restore_a_removed_package(world):
             assert await gate(world.user, "oak", "1.0.0") == {"removed"}
             for path in ("/packages/oak", "/repo/packages/oak", "/tarballs/oak-1.0.0.tar"):
                 assert (await world.user.get(path)).status == 404
+            emptied = await world.user.get("/repo/packages/oak", User_Agent=AGENT)
+            assert (emptied.status, "was removed" in emptied.headers["X-Hex-Message"]) == (
+                200,
+                True,
+            )
+            for path in ("/packages/oak", "/repo/packages/unknown"):
+                assert (await world.user.get(path, User_Agent=AGENT)).status == 404
     world.upstream.stale = {}
     world.upstream.publish("oak", "1.0.0")
     await world.advance(minutes=5)
