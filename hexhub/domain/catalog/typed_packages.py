@@ -83,7 +83,9 @@ class PackageResolver:
             for name in served:
                 self._known[name.lower()].append(Target(repository, name, True))
 
-    def resolve(self, repository: str | None, pattern: str, intent: Intent) -> Resolution:
+    def resolve(
+        self, repository: str | None, pattern: str, intent: Intent, *, spelling: bool = True
+    ) -> Resolution:
         """Resolve a name, which may have `*` wildcards. None selects every repository."""
         named = self._find(pattern.lower())
         if intent is Intent.SEARCH_OR_BLOCK:
@@ -99,7 +101,7 @@ class PackageResolver:
                 if repository in (None, each.repository) and fnmatchcase(each.name, pattern)
             ]
         others = sorted(set(named) - set(matched))
-        if not named and self._searches < SPELLING_SEARCHES_MAX:
+        if spelling and not named and self._searches < SPELLING_SEARCHES_MAX:
             self._searches += 1
             others = [each for name in similar(pattern, self._known) for each in self._known[name]]
         others.sort(key=lambda each: each.repository != repository)

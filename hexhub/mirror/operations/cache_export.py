@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.domain.rules.release_facts import RETAINED_FOR
@@ -26,6 +27,19 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
     An obsolete file is not exported: its name is withheld, or the upstream no longer lists it. A
     current file has a reason if the export must warn about it.
     """
+    result = await _revalidate(mirror, path)
+    if path.startswith("installs/") and result.status != "stale":
+        try:
+            for file in await installs.successors(mirror.verified, path.removeprefix("installs/")):
+                download = partial(installs.get, mirror.verified, file)
+                await wait_for_download(mirror, f"installs/{file}", download)
+        except HubError as error:
+            reason = f"the list selects a newer build, which cannot be fetched: {error}"
+            return FileResult(path, result.status, reason)
+    return result
+
+
+async def _revalidate(mirror: Mirror, path: str) -> FileResult:
     folder, _, file = path.partition("/")
     is_list = builds.is_list(file) or installs.is_list(file)
     is_build = folder in ("installs", "builds") and not is_list

@@ -30,6 +30,7 @@ BUILD = re.compile(
 )
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 64 * 1024 * 1024
+SUCCESSORS_MAX = 50
 HOUR = timedelta(hours=1)
 
 _known_digests: LRUCache[bytes, str] = LRUCache(1000)
@@ -152,18 +153,51 @@ async def _digests(
     files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None
 ) -> set[str]:
     """Return the SHA-512 checksums listed for a build."""
+    return {
+        row[1].lower()
+        for row in await _listed(files, build, newer_than)
+        if row[0] == build["version"]
+        and row[2] == build["elixir"]
+        and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
+    }
+
+
+async def _listed(
+    files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None = None
+) -> list[list[str]]:
     if build["otp"]:
         name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
     else:
         name = f"{build['program']}-1.x.csv"
     listed = await _list(files, name, name, newer_than)
-    return {
-        row[1].lower()
-        for row in _rows(await files.read(listed.row))
-        if row[0] == build["version"]
-        and row[2] == build["elixir"]
-        and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
-    }
+    return _rows(await files.read(listed.row))
+
+
+async def successors(files: VerifiedFiles, file: str) -> list[str]:
+    """Return the builds that Mix may now select on a machine that installed `file`.
+
+    Mix takes the last row that its Elixir and OTP satisfy, and those may be newer than the build's.
+    """
+    if (build := BUILD.fullmatch(file)) is None:
+        return []
+    rows, found = await _listed(files, build), []
+    for version, _, elixir, *more in reversed(rows):
+        if version == build["version"]:
+            break
+        otp = more[0] if more and build["otp"] else ""
+        suffix = (f"-otp-{otp}" if otp else "") + (build["ending"] or "")
+        fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
+            build["otp"] or ""
+        )
+        if fits or version == rows[-1][0]:
+            found.append(f"{elixir}/{build['program']}-{version}{suffix}")
+        if fits:
+            break
+    return found[-SUCCESSORS_MAX:]
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part[:9]) for part in version.split(".") if part.isdecimal()]
 
 
 def _rows(body: bytes) -> list[list[str]]:

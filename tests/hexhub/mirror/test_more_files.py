@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from hexhub.mirror.operations import cache_export
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import docs, package
 
@@ -205,3 +206,18 @@ async def test_an_empty_build_list_never_replaces_a_populated_one(pair: Pair) ->
     pair.between.replayed["/installs/hex-1.x.csv"] = b""
     pair.hub.clock.ahead += timedelta(hours=3)
     assert (await pair.get("/installs/hex-1.x.csv")).body == LIST
+
+
+async def test_an_export_fetches_the_build_that_its_newer_list_selects(pair):
+    _installs(pair)
+    old, new = (f"installs/1.18.0/hex-{each}-otp-27.ez" for each in ("2.2.0", "2.3.0"))
+    await pair.get(f"/{old}")
+    pair.between.replayed["/installs/hex.csv"] += NEW_LIST.replace(b"2.2.0", b"2.3.0")
+    pair.hub.clock.ahead = timedelta(days=1)
+    mirror = pair.hub.hub.mirror
+    assert "newer build" in (await cache_export.refresh(mirror, old)).why
+    pair.between.replayed[f"/{new}"] = BUILD
+    pair.hub.clock.ahead = timedelta(days=2)
+    assert (await cache_export.refresh(mirror, old)).why == ""
+    pair.between.fault = "reset"
+    assert (await pair.get(f"/{new}")).body == BUILD

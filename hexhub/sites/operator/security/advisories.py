@@ -10,7 +10,7 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations
-from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog import advisories, advisory_targets
 from hexhub.domain.projects import accepted_advisories
 from hexhub.errors import Invalid, Malformed
 from hexhub.formats.advisories import osv
@@ -20,6 +20,7 @@ from hexhub.schema import Advisory
 from hexhub.sites.operator.framework.paging import list_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.projects.lock_reports import acceptance_json
 
 routes = Routes(operator_pipeline)
@@ -44,6 +45,11 @@ async def put(call: Call, *, advisories_: list[Any]) -> object:
     changed, warnings = await call.hub.store.transact(
         advisories.put_and_explain, operator_origin(call), entries, call.now, call.hub.url
     )
+    known = await typed_packages.upstream_names(call.hub)
+    ids = [each.id for each in entries]
+    missed = await table_scans.read_in_thread(call.hub.store, advisory_targets.review, ids, known)
+    for id, warning in missed.items():
+        warnings[id] = "; ".join(filter(None, (warnings.get(id), warning)))
     return {"read": len(entries), "changed": changed, "warnings": warnings}
 
 

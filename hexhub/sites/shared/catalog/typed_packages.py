@@ -29,13 +29,18 @@ async def resolve_all(
     hub: Hub, viewer: Viewer, names: Sequence[tuple[str | None, str, Intent]]
 ) -> list[Resolution]:
     """Resolve each repository, name and intent."""
-    upstreams = {each.upstream.name: await _names_of(each) for each in hub.upstreams.mirrors()}
+    upstreams = await upstream_names(hub)
 
     def read(view: View) -> list[Resolution]:
         resolver = PackageResolver(view, viewer, upstreams)
         return [resolver.resolve(where, name[:NAME_MAX], intent) for where, name, intent in names]
 
     return await table_scans.read_in_thread(hub.store, read)
+
+
+async def upstream_names(hub: Hub) -> dict[str, UpstreamNames]:
+    """Return the known packages of each upstream."""
+    return {each.upstream.name: await _names_of(each) for each in hub.upstreams.mirrors()}
 
 
 async def _names_of(mirror: Mirror) -> UpstreamNames:

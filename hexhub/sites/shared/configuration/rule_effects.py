@@ -17,6 +17,7 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Rule
 from hexhub.sites.shared.catalog import typed_packages
 
+DECISIVE = ("allow", "deny")
 PACKAGES_MAX = 200
 """The number of packages whose releases are evaluated for one rule."""
 
@@ -32,7 +33,7 @@ async def describe(hub: Hub, rule: Rule) -> Match:
         for version in versions:
             if _has_effect(rule, blocked, version):
                 match.matched.append(f"{target} {version}")
-            elif rule.kind in ("allow", "deny"):
+            elif rule.kind in DECISIVE:
                 overridden.append(f"{target} {version}")
     if overridden:
         outcome = "allows" if rule.kind == "deny" else "blocks"
@@ -53,6 +54,8 @@ async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
 
 def is_probable_mistake(hub: Hub, rule: Rule, match: Match) -> bool:
     """Whether a rule misses a likely target. `deny acme_*` deliberately spares acme's packages."""
+    if _decides_all(rule) and hub.upstreams.get(rule.repository) is None:
+        return bool(match.warnings)
     if rule.repository == PUBLIC and rule.kind == "deny" and rule.pattern.endswith("*"):
         prefix = rule.pattern.rstrip("_*")
         if hub.upstreams.mirror(prefix) is None:
@@ -76,6 +79,24 @@ def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None
         is_upgraded = cluster_version.all_members_run(view, "0.7.0")
     if not is_upgraded and not release_rules.names_exactly(rule, name):
         match.warn(f"Members before 0.7.0 still serve {name}. Add a rule with that letter case")
+
+
+def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rule]) -> None:
+    """With a rule for `*`, `allow` or `deny` decides about every release."""
+    if rule.kind in DECISIVE and not _decides_all(rule):
+        return
+    stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
+    rules = [each for each in (*stored, *planned) if each.repository == rule.repository]
+    general = next(filter(_decides_all, rules), None)
+    if general and any(each.kind not in DECISIVE for each in rules):
+        match.warn(
+            f"{_title(general)} overrides every advisory, retirement, cooldown and license rule, "
+            "as does each `allow` rule. Allow only reviewed versions, and run `hexhub check` in CI"
+        )
+
+
+def _decides_all(rule: Rule) -> bool:
+    return rule.kind in DECISIVE and not rule.pattern.strip("*") and not rule.requirement
 
 
 async def _resolve(hub: Hub, rules: Sequence[Rule]) -> list[Resolution]:
@@ -121,6 +142,7 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
     match, targets = Match(), _governed(found)
     if targets or not found.suggestions:
         warn_of_client_caches(hub, match, rule)
+    _warn_of_allowlist(hub, match, rule, planned)
     if not rule.pattern.strip("*"):
         return match
     if not found.matched:

@@ -73,7 +73,8 @@ async def _preview_download(
         release_rules.require_repository(view, repository)
     filtered, mirror = hub.registry.filtered, hub.upstreams.mirror(repository)
     more = [rule for rule in extra if rule.repository == repository]
-    rules = RuleSet([*filtered.rules.for_repository(repository).rules, *more])
+    stored = filtered.rules.for_repository(repository).rules
+    rules = RuleSet(list({rule.id: rule for rule in (*stored, *more)}.values()))
     if mirror is None or mirror.names.source(name) is PackageSource.HOSTED:
         return filtered.verdict(repository, name, version, rules), None
     verdict, lookup = await mirror.preview_tarball(name, version, rules)
