@@ -52,6 +52,12 @@ def secret_scan(view: View, repository: str, package: str, default: str) -> str:
     return max(mode, default, key=_BY_STRICTNESS.index) if repository == PUBLIC else mode
 
 
+def secret_scan_for_owner(view: View, organization: str, mode: str) -> str:
+    """Return the mode for a public package that this release transfers to an organization."""
+    own = get_rules(view, organization, "").secret_scan or mode
+    return max(mode, own, key=_BY_STRICTNESS.index)
+
+
 def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
     """The glob patterns that the organization and the package exempt from the secret scan."""
     both = _applicable(view, repository, package)

@@ -144,13 +144,20 @@ async def _publish(
 
     The rules are checked before both steps, so a rejected publish leaves nothing behind.
     """
-    hub, owner = call.hub, call.parameter("owner")
+    hub, given = call.hub, call.parameter("owner")
+    owner = None if given is None else str(given)
     if candidate.unqualified_requirements:
         # Before the upstream lookup, which must not see the names of private packages.
         with hub.store.view() as view:
             candidate = requirements.resolve(view, repository(call), candidate)
     storing = secret_scanning.ScannedUpload(
-        hub, repository(call), candidate, spooled, call.actor.name or "", scanned
+        hub,
+        repository(call),
+        candidate,
+        spooled,
+        call.actor.name or "",
+        scanned,
+        owner and owner.lower(),
     )
     arguments = (
         call.origin,
@@ -167,7 +174,7 @@ async def _publish(
             approvals.publish,
             *arguments,
             search=storing.search,
-            owner=None if owner is None else str(owner),
+            owner=owner,
         )
     except admission.AlreadyPublished:
         call.message = responses.quoted_message("this exact release is already published")

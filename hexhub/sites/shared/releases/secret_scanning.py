@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import validation
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.secret_scans import RunningScan
@@ -33,13 +34,16 @@ class ScannedUpload:
         spooled: Spooled,
         account: str,
         scanned: ScanResult | None = None,
+        owner: str | None = None,
     ) -> None:
-        """`scanned` is the result of an earlier scan of this tarball, if any."""
+        """`scanned` is an earlier scan of this tarball. `owner` is its future organization."""
         self._hub, self._spooled, self._account = hub, spooled, account
         with hub.store.view() as view:
             self._mode = publishing_rules.secret_scan(
                 view, repository, candidate.name, hub.access_settings.secret_scan
             )
+            if owner and validation.username(owner) is None:
+                self._mode = publishing_rules.secret_scan_for_owner(view, owner, self._mode)
             self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
         if self._ignore:
             scanned = None  # That scan ran before the package and its exemptions were known.

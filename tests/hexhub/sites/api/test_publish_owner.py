@@ -78,3 +78,10 @@ async def test_the_approvals_of_the_owner_apply_to_every_later_upload(hub, mara,
     assert (await publish(mara, "acme", "1.1.0")).value["status"] == "staged"
     assert (await olaf(f"{OAK}/releases/1.1.0")).status == 200
     assert await owners(mara) == ["acme"]
+
+
+async def test_the_first_release_has_its_organizations_secret_scan(mara):
+    await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "block"})
+    leaking = package("oak", text="AKIA" + "QZXJ4KWM7RTB2NVD")
+    assert (await mara.post("/api/publish?owner=acme", data=leaking)).status == 422
+    assert (await mara.post("/api/publish?owner=globex", data=leaking)).status == 201
