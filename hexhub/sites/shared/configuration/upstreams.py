@@ -52,14 +52,14 @@ async def add(hub: Hub, origin: Origin, name: str, request: Request) -> Outcome:
     if not request.public_key and not request.fingerprint:
         raise Invalid({"fingerprint": "is required, unless the public key is supplied"})
     edit, outcome = await _prepare(hub, name, None, request)
-    await hub.store.transact(upstreams.add, origin, name, edit, hub.now())
+    await hub.store.transact_in_thread(upstreams.add, origin, name, edit, hub.now())
     return outcome
 
 
 async def change(hub: Hub, origin: Origin, name: str, request: Request) -> Outcome:
     """Test an upstream's new settings and store them. Raises Invalid, NotFound."""
     edit, outcome = await _prepare(hub, name, require(hub, name), request)
-    await hub.store.transact(upstreams.change, origin, name, edit, hub.now())
+    await hub.store.transact_in_thread(upstreams.change, origin, name, edit, hub.now())
     return outcome
 
 
