@@ -50,13 +50,16 @@ async def find_other_clusters(node: Node, network: Network, wait_s: float) -> li
     return await other_clusters.query(network.membership, network.hello(), addresses, wait_s)
 
 
-async def find_successors(node: Node, network: Network, wait_s: float) -> list[OtherCluster]:
-    """The copies of this cluster that run in the place of an absent voter."""
+async def find_successors(
+    node: Node, network: Network, wait_s: float, *, replicas: bool
+) -> list[OtherCluster]:
+    """The copies of this cluster that run in the place of an absent voter, or replica."""
     raft = node.raft if node.has_cluster else None
     own = network.hello()
     if raft is None or network.membership is None:
         return []
-    absent = raft.voters - {raft.member} - raft.peers.reachable()
+    members = raft.voters.union(raft.configuration.replicas) if replicas else raft.voters
+    absent = members - {raft.member} - raft.peers.reachable()
     names = {at: name_of(each) for each in absent if (at := network.book.addresses.get(each))}
     return [
         each

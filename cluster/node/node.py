@@ -437,12 +437,12 @@ class Node:
         """The discovered nodes that belong to another cluster."""
         return await cluster_search.find_other_clusters(self, self._network, wait_s)
 
-    async def find_successors(self, wait_s: float) -> list[OtherCluster]:
+    async def find_successors(self, wait_s: float, *, replicas: bool = False) -> list[OtherCluster]:
         """The restored or recovered copies of this cluster that have a voter's name and address.
 
-        A replica's machine is too likely to be reused for a drill.
+        A replica's machine may be reused for a drill, so it counts only with `replicas`.
         """
-        return await cluster_search.find_successors(self, self._network, wait_s)
+        return await cluster_search.find_successors(self, self._network, wait_s, replicas=replicas)
 
     def set_aside(self) -> dict[str, str]:
         """The directories with the data from before a resynchronization, and each one's reason."""

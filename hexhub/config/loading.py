@@ -152,10 +152,10 @@ def _check(config: Config) -> None:
             "CLUSTER_JOIN cannot be combined with CLUSTERING_ENABLED=true, which may form a new "
             "cluster: unset one of them"
         )
-    if config.cluster_role == "replica" and not config.clustering_enabled:
+    if config.cluster_role == "replica" and not (config.clustering_enabled or config.cluster_join):
         raise CannotStart(
-            "CLUSTER_ROLE=replica needs CLUSTERING_ENABLED=true. To join manually, unset it and "
-            "run `hexhub cluster join TARGET --replica`"
+            "CLUSTER_ROLE=replica needs CLUSTERING_ENABLED=true or CLUSTER_JOIN. To join manually, "
+            "unset it and run `hexhub cluster join TARGET --replica`"
         )
     if config.cluster_port == config.port:
         raise CannotStart(f"CLUSTER_PORT and PORT are both {config.port}: they must differ")

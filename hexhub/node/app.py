@@ -424,7 +424,9 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         discovery=discovery,
         discovers_other_clusters=config.cluster_discovery_type == "mdns",
         believe_seconds=config.stale_rights,
-        replica=config.cluster_role == "replica" and discovery is not None,
+        replica=config.cluster_role == "replica"
+        and config.clustering_enabled
+        and discovery is not None,
         replica_expiry_seconds=config.replica_expiry,
         # Until `check_at_startup`, other empty nodes would take its empty tables for the hub.
         provisional=config.cluster_join is not None,

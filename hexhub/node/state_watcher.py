@@ -57,6 +57,7 @@ class StateWatcher:
         self._is_started = False
         self._first_query_at: float | None = None
         self._next_query_at = 0.0
+        self._is_replica = config.cluster_role == "replica"
         hub.node.report = self._report
 
     def _report(self) -> bytes:
@@ -134,7 +135,9 @@ class StateWatcher:
 
     async def _find_successor(self) -> Evidence | None:
         """Lineage and a takeover are not enough: a staging hub can have both."""
-        for other in await self._hub.node.find_successors(STARTUP_WAIT_S):
+        # A drill on a replica's machine takes over none of this hub's locations.
+        lost = any(each.state == "foreign" for each in takeovers.locations(self._hub).values())
+        for other in await self._hub.node.find_successors(STARTUP_WAIT_S, replicas=lost):
             at = _decode(other).taken_over_at
             if at is not None and not self._state.is_overruled(at):
                 return self._evidence("successor", str(other.peer), at)
@@ -234,7 +237,7 @@ class StateWatcher:
             self._state.join_error = "it has data by now, which only `hexhub cluster join` discards"
             return
         try:
-            await cluster_members.join(self._hub, OPERATOR, target, None)
+            await cluster_members.join(self._hub, OPERATOR, target, None, replica=self._is_replica)
         except HubError as error:
             self._state.join_error = str(error)
             raise

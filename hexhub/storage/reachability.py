@@ -77,17 +77,23 @@ class Reachability:
         self._passed = sum(member.reachable for member in voters) > len(voters) // 2
         return False
 
+    async def unable_to_connect(self) -> list[str]:
+        """Return the voters that cannot reach this node now, regardless of earlier checks."""
+        names = self._other_voters()
+        results = await asyncio.gather(*map(self._is_reached_by, names))
+        return [name for name, is_reached in zip(names, results, strict=True) if not is_reached]
+
     def _unconfirmed(self) -> list[str]:
+        return [name for name in self._other_voters() if name not in self._confirmed]
+
+    def _other_voters(self) -> list[str]:
         voters = {member.name: member for member in self._members() if not member.replica}
         if self._me not in voters:
             return []
         return [
             name
             for name, member in voters.items()
-            if name != self._me
-            and name not in self._confirmed
-            and member.reachable
-            and member.schema >= FIRST_SCHEMA
+            if name != self._me and member.reachable and member.schema >= FIRST_SCHEMA
         ]
 
     def _check_once(self, name: str) -> asyncio.Task[None] | None:

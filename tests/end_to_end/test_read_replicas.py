@@ -221,3 +221,21 @@ def test_a_replica_mirrors_with_and_without_its_voter(stack, tmp_path):
     upstream.voter.kill()
     voter.start()
     until(lambda: copies(voter, "during"), "the replica has sent its copy to the voter")
+
+
+def test_a_returning_voter_is_superseded_by_the_replica_that_took_over(stack, tmp_path):
+    cluster = Cluster(stack, tmp_path, 1, start_minio(stack, tmp_path / "minio").settings)
+    voter = cluster.voter
+    members = f"{voter.environment['CLUSTER_NODES']},hub2@127.0.0.1:1"
+    replica = cluster.start_node(CLUSTER_ROLE="replica", CLUSTER_JOIN=members)
+    until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica has joined")
+    assert b"hexhub_raft_replicas 1" in voter.request("GET", "/metrics").body
+    voter.kill()
+    replica.kill()
+    replica.command(*RECOVER, "hub1")
+    replica.start()
+    replica.command("takeover", "--yes")
+    voter.start()
+    until(lambda: b"superseded" in voter.request("GET", "/health").body, "the voter is superseded")
+    assert voter.publish(package("lost"), cluster.key, "acme").status == 503
+    cluster.publish(replica, "recovered")

@@ -318,6 +318,9 @@ class Upstream:
         async with self._client.open("GET", url, headers=headers, redirects=REDIRECTS_MAX) as reply:
             status = reply.status
             message = self._refusals.record(status, reply.headers, self.settings.auth_key)
+            is_page = status == 200 and reply.content_type == "text/html"
+            if is_page and (await reply.content.read(64)).lstrip().startswith(b"<"):
+                return f"a web page was returned for /{path}, probably by a proxy or web filter"
         is_listless = status in GONE if self.name == PUBLIC else status < 500
         if status in (200, 304) or (is_listless and not known_path):
             return ""

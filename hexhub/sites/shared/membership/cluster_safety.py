@@ -66,6 +66,14 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
         return []
     if await peers.reachability.delays_writes():
         raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
+    # Established connections survive a new firewall rule, but not the next restart.
+    if blocked := await peers.reachability.unable_to_connect():
+        raise Unavailable(
+            f"{blocked[0]} cannot connect to the cluster port of {node.settings.name}"
+        )
+    for name in names:
+        if name != node.settings.name and not await node.can_connect_to(name):
+            raise Unavailable(f"{node.settings.name} cannot connect to the cluster port of {name}")
     copy = ObjectCopy(
         inventory=peers.inventory,
         members=node.members,

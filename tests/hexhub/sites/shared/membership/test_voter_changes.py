@@ -288,6 +288,15 @@ async def test_status_is_not_safe_on_a_voter_that_cannot_receive_objects(cluster
     assert result["waits_for"] == "another voter cannot connect to hub2 yet"
 
 
+async def test_status_is_not_safe_after_a_cluster_port_has_closed(cluster):
+    cluster.unblock()
+    second = await cluster.add("hub2")
+    assert (await cluster_safety.check(second.hub, 120))["safe"]
+    cluster.first.hub.node.streams.serve(reachability.SERVICE, AsyncMock())
+    result = await cluster_safety.check(second.hub, 120)
+    assert result["waits_for"] == "hub1 cannot connect to the cluster port of hub2"
+
+
 async def test_recovery_on_a_voter_lists_the_objects_that_it_lacks(cluster):
     await cluster.add("hub2")
     await cluster.publish("late")
