@@ -66,6 +66,13 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the hub had no releases. Releases before 0.4.0 did not record this."""
     access: dict[str, str] | None = None
     """The node's access settings by name. Releases before 0.4.0 did not record them."""
+    has_manual_rules: bool = False
+    """Whether the hub had package rules that no hub.yaml would restore."""
+
+    @property
+    def is_dispensable(self) -> bool:
+        """Whether a new hub can serve in this one's place."""
+        return bool(self.empty) and not self.has_manual_rules
 
 
 class FileSum(msgspec.Struct, frozen=True):

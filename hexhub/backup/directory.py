@@ -45,7 +45,7 @@ class DirectorySchedule(Schedule):
 
     async def has_only_empty_hubs(self) -> bool:
         headers = await BackupFolder(self.folder).read_headers()
-        return all(header and header.empty for header in headers.values())
+        return all(header and header.is_dispensable for header in headers.values())
 
     async def probe_destination(self) -> None:
         await self._require_mounted()

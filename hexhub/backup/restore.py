@@ -30,6 +30,7 @@ from hexhub.backup import (
     reencryption,
     table_check,
 )
+from hexhub.backup.restored_objects import store_object
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -181,7 +182,7 @@ async def _unpack(
         spooled = _write(staging_dir / "object", pieces)
         if spooled.checksum.hex() != name.removeprefix(OBJECTS):
             raise InvalidBackup(f"{path}: {name} does not match its checksum")
-        asyncio.run_coroutine_threadsafe(storage.keep(spooled), loop).result()
+        asyncio.run_coroutine_threadsafe(store_object(storage, spooled), loop).result()
         progress(spooled.size)
 
     return await asyncio.to_thread(read.walk, path, take)

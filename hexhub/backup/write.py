@@ -36,11 +36,12 @@ from hexhub.backup.reserve import Reserve
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
+from hexhub.domain.core.managed_items import get_managed
 from hexhub.errors import HubError, StateConflict, Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.health import membership
 from hexhub.runtime.task_runner import for_each
-from hexhub.schema import empty_node, schema
+from hexhub.schema import Rule, empty_node, schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
@@ -210,6 +211,9 @@ def build_header(
         epoch=ledger.backup_epoch(view, status.cluster),
         empty=not empty_node.has_releases(view),
         access=source.access(),
+        has_manual_rules=any(
+            not get_managed(view, "rule", (row.repository, row.id)) for row in view.scan(Rule)
+        ),
     )
 
 

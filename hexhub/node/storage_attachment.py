@@ -16,12 +16,13 @@ from hexhub.backup.copied_tables import awaits_takeover
 from hexhub.config import Config
 from hexhub.derived import table_scans
 from hexhub.domain.operations import storage_locations, storage_migration
-from hexhub.schema import Release
+from hexhub.schema import CachedFile, Release, empty_node
 from hexhub.storage import Storage, ledger
 from hexhub.storage.backends import backend_of, layers_of
 from hexhub.storage.ownership import DETACHED
 
 SAMPLE_SIZE = 10
+TARBALLS = "tarballs/"
 S3 = "s3://"
 QUERY_TIMEOUT_S = 2.0
 """An upload may be waiting for the result."""
@@ -37,8 +38,9 @@ def describe_location(config: Config) -> str:
 class StorageAttachment:
     """Implements `ownership.Attachment` for a node's primary storage."""
 
-    def __init__(self, node: Node, storage: Storage, location: str) -> None:
+    def __init__(self, node: Node, storage: Storage, location: str, *, is_offline: bool) -> None:
         self._node = node
+        self._is_offline = is_offline
         self._cluster = node.status().cluster
         self._backend = backend_of(storage)
         self._cache = layers_of(storage).bucket_cache
@@ -140,6 +142,10 @@ class StorageAttachment:
 
     async def _sample(self) -> list[bytes]:
         """After a move, select the newest releases: a former location has the older ones."""
+        with self._node.store.view() as view:
+            if self._is_offline and not empty_node.has_releases(view):  # it cannot fetch them again
+                rows = islice(view.scan(CachedFile, after=(TARBALLS,)), SAMPLE_SIZE)
+                return [each.checksum for each in rows if each.path.startswith(TARBALLS)]
         if self.has_moved():
             return [each.outer_checksum for each in await self._newest_releases()]
         with self._node.store.view() as view:

@@ -61,7 +61,11 @@ def enforce(
     node = state.node
     backend = backend_of(storage)
     rule = Rule(node, "storage", clock)
-    attachment = StorageAttachment(node, storage, describe_location(config)) if is_primary else None
+    attachment = (
+        StorageAttachment(node, storage, describe_location(config), is_offline=config.offline)
+        if is_primary
+        else None
+    )
     private = _was_always_private(config, node)
     ownership = Ownership(backend, rule, _Tenant(node, state), attachment, private=private)
     backend.guard.policy = ownership

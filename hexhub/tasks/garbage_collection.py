@@ -18,10 +18,10 @@ import structlog
 from cluster import Node
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
-from hexhub.errors import HubError, Malformed
+from hexhub.errors import CannotStart, HubError, Malformed
 from hexhub.formats.repository import envelope, registry_chunks
 from hexhub.mirror.signatures.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
-from hexhub.schema import PUBLIC, CachedFile, NamedUpstream
+from hexhub.schema import PUBLIC, CachedFile, NamedUpstream, Removed
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of
 from hexhub.storage.ownership import DeletionRefused, Ownership
@@ -126,7 +126,24 @@ class GarbageCollector:
         if deleted:
             self.deleted += deleted
             structlog.get_logger().info("deleted unreferenced objects", deleted=deleted)
+            await self._erase_removed_versions(plan)
         return deleted
+
+    async def _erase_removed_versions(self, plan: Plan) -> None:
+        """A drill or a migration can store a removed object again, and a sweep leaves its versions."""
+        if (bucket := layers_of(self._storage).bucket) is None:
+            return
+        removed = await table_scans.read_in_thread(
+            self._node.store,
+            lambda view: {one for row in view.scan(Removed) for one in row.objects},
+        )
+        for checksum in await bucket.missing(
+            each for each, _, _ in plan.garbage if each in removed
+        ):
+            try:
+                await bucket.erase(checksum)
+            except CannotStart as error:
+                structlog.get_logger().warning("removed objects are not erased", reason=str(error))
 
     async def _is_explained_by_lists(self, plan: Plan) -> bool:
         """Whether a plan is within the safety limit without the upstream lists that were replaced.

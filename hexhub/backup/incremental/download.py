@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import zlib
 from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 from cluster import Damaged as DamagedTables
@@ -14,6 +15,7 @@ from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.backup.read import Summary
+from hexhub.backup.restored_objects import store_object
 from hexhub.derived import time_slices
 from hexhub.errors import NotFound
 from hexhub.runtime.task_runner import for_each
@@ -44,7 +46,7 @@ class BucketBackup:
 
         async def save_object(checksum: bytes) -> int:
             blob = await self._bucket.open(checksum)
-            await spool.copy_verified(blob, checksum, storage.keep)
+            await spool.copy_verified(blob, checksum, partial(store_object, storage))
             return blob.size
 
         return await self._download(folder, save_object, progress)

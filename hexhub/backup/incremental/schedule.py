@@ -73,7 +73,7 @@ class BucketSchedule(Schedule):
     async def has_only_empty_hubs(self) -> bool:
         async with self._open_briefly() as bucket:
             for entry in reversed(await bucket.entries()):
-                if not (await bucket.read_manifest(entry.name)).header.empty:
+                if not (await bucket.read_manifest(entry.name)).header.is_dispensable:
                     return False
         return True
 

@@ -331,6 +331,12 @@ def verify(
                 passphrase = _passphrase(passphrase_file)
                 if root := read.decrypt_root_secret(found.header, found.secret, passphrase):
                     read.verify_root_secret(found.header, root)
+            elif passphrase_file is not None:
+                click.echo(
+                    "warning: this backup has no secrets, so the passphrase cannot restore it. Save "
+                    "the root secret, or set HEXHUB_BACKUP_PASSPHRASE_FILE on every voter",
+                    err=True,
+                )
             with _progress("verified") as step:
                 return _describe_backup(name, await found.verify(step))
 

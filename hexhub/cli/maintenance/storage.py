@@ -137,7 +137,8 @@ def show_verification(last: dict[str, Any], as_json: bool, repair: bool) -> None
     lines.append(f"{report['checked']} checked, {len(repaired)} repaired, {len(damaged)} damaged")
     show(report, as_json, "\n".join(lines))
     if damaged:
-        advice = "restore them from a backup" if repair else "run this command with --repair"
+        remedy = "restore them from a backup, or repeat an unfinished storage migration"
+        advice = remedy if repair else "run this command with --repair"
         raise Failed(f"objects are missing or corrupt: {advice}", ExitCode.CORRUPT)
 
 

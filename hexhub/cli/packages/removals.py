@@ -41,6 +41,8 @@ def package_remove(
     consent: Consent,
 ) -> None:
     """Remove a package, or one version of it. The name (or the version) stays reserved."""
+    if version == "":  # an unset variable must not widen the removal
+        raise Failed("VERSION is empty: omit it to remove the whole package", ExitCode.USAGE)
     path = _path(package_name)
     if not consent.dry_run:
         _require_reason(reason)

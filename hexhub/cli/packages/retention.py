@@ -92,8 +92,20 @@ def set_rules(
     """Set a retention policy."""
     path, query = _path_and_query(where)
     body = {"keep": keep, "keep_days": keep_days, "only": only, "dry_run": dry_run}
+    _warn_of_lower_defaults(options, where, {"keep": keep, "keep_days": keep_days})
     value = options.request("PUT", path, query=query, body=body, timeout_s=RUN_TIMEOUT_S)
     show_change(value, as_json, dry_run)
+
+
+def _warn_of_lower_defaults(options: Options, where: str, limits: dict[str, int]) -> None:
+    source = click.get_current_context().get_parameter_source
+    omitted = [name for name in limits if source(name) is click.core.ParameterSource.DEFAULT]
+    for row in options.request("GET", "/retention")["rules"] if omitted else ():
+        for name in omitted if _name(row) == where and row["only"] != "none" else ():
+            if row[name] > limits[name]:
+                option = f"--{name.replace('_', '-')}"
+                text = f"without {option}, its value changes from {row[name]} to {limits[name]}"
+                click.echo(f"warning: {text}", err=True)
 
 
 def show_change(value: dict[str, Any], as_json: bool, dry_run: bool) -> None:

@@ -407,3 +407,13 @@ async def test_only_an_authorized_hex_client_receives_an_empty_entry(scene, targ
     assert (await scene.mara.get(path)).status == 403
     anonymous = await scene.hub.nobody.request("GET", path, headers=headers)
     assert anonymous.status == (200 if repository == "hexpm" else 404)
+
+
+async def test_an_empty_version_does_not_remove_the_package(scene):
+    assert (await scene.node("package", "remove", "acme/billing", "", "--reason=x")).code == 2
+    assert await scene.fetch("acme/billing") == 200
+
+
+async def test_a_default_that_shortens_a_retention_policy_is_reported(scene):
+    assert (await scene.run("retention set acme --keep-days 730")).err == ""
+    assert "from 730 to 90" in (await scene.run("retention set acme --keep 30")).err

@@ -188,6 +188,18 @@ async def test_backups_of_an_empty_hub_are_no_evidence(tmp_path, has_releases):
         assert second.hub.hub.state.is_active != has_releases
 
 
+@pytest.mark.parametrize("is_managed", [False, True])
+async def test_backups_with_rules_that_no_file_restores_are_evidence(tmp_path, is_managed):
+    shared, file = {"hexhub_backup_dir": str(tmp_path / "backups")}, tmp_path / "hub.yaml"
+    file.write_text("rules: [deny evil]")
+    async with operated(tmp_path / "first", **shared) as first:
+        await first(*(("apply", "-f", str(file)) if is_managed else ("rules", "deny", "evil")))
+        assert (await first("backup", "run")).code == 0
+    async with operated(tmp_path / "second", **shared) as second:
+        await StateWatcher(second.hub.hub, settings_of(second.hub)).check_at_startup()
+        assert second.hub.hub.state.is_active == is_managed
+
+
 async def test_a_restored_hub_accepts_writes_immediately_after_a_disaster(drill):
     async with drill.start("production") as production:
         await drill.fill(production)

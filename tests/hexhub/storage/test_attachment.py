@@ -7,6 +7,7 @@ import pytest
 
 from hexhub.backup import read
 from hexhub.errors import Unavailable
+from hexhub.schema import CachedFile
 from hexhub.storage.backends import backend_of
 from hexhub.storage.inventory import Inventory
 from tests.hexhub.browser import Browser
@@ -19,6 +20,7 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
+from tests.hexhub.storage.object_io import put
 from tests.support.polling import eventually
 
 
@@ -240,3 +242,20 @@ async def test_directories_are_detached_if_no_voter_has_the_releases(
     await members[0].hub.files.collector.ownership.claim()
     assert await detached() == [False, False]
     await cluster.publish(members[1])
+
+
+async def test_the_storage_of_an_offline_mirror_is_detached_without_its_tarballs(tmp_path):
+    async with operated(tmp_path, offline="true") as node:
+        hub = node.hub.hub
+        checksum = await put(hub.storage, hub.files.spool, b"oak")
+        row = CachedFile(
+            path="tarballs/oak-1.0.0.tar",
+            checksum=checksum,
+            size=3,
+            upstream="",
+            fetched_at=hub.now(),
+        )
+        await hub.store.transact(lambda tx: tx.put(row))
+        await run_task(node.hub, "storage_ownership")
+    async with operated(tmp_path, offline="true", storage_path=str(tmp_path / "wrong")) as node:
+        await assert_detached(node, tmp_path / "wrong")
