@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from itertools import pairwise
 
-from hexhub.sandbox.secret_scan.rules import CHOSEN, GENERIC
+from hexhub.sandbox.secret_scan.rules import CHOSEN, GENERIC, SYMBOLIC
 
 _VALUE_MAX = 256
 """Bytes of a value that are examined, which bounds the expressions below."""
@@ -29,6 +29,11 @@ _WORD = re.compile(rb"(?:[a-z]{0,16}|[A-Z]{1,12}|[a-z]*+(?:[A-Z][a-z]{2,}+)++)[0
 _HEXADECIMAL = re.compile(rb"[0-9a-f-]{32,}|[0-9A-F-]{32,}")
 _BASE64 = re.compile(rb"[0-9A-Za-z+/]*")
 _WRAPPED_BASE64 = re.compile(rb"[0-9A-Za-z+/]*+(?>\r?\n\r?[0-9A-Za-z+/]{60,}+)*+")
+_SYMBOL = re.compile(rb"[^0-9A-Za-z+/_=.!@$%^&*-]")
+_SYNTAX = re.compile(
+    rb"[#$%{]\{|<%|://|a-z|0-9|^\$[\w-]{1,20}\$|^(?:arn|urn|data):|[a-z]{8}|^/[a-z]{3}"
+)
+"""Part of a template, URL, regular expression, password hash or word."""
 _BLOB = 120
 """Base64 characters around a value that make it part of an embedded file."""
 
@@ -40,6 +45,10 @@ def is_plausible(value: bytes, match: bytes, entropy: float) -> bool:
         return False
     if entropy > CHOSEN and _is_identifier(value):
         return False
+    if entropy == SYMBOLIC:
+        is_random = _alternates(bytes(each for each in value if chr(each).isalnum()))
+        if not is_random or _SYNTAX.search(value) or not _SYMBOL.search(value):
+            return False
     # Short and hexadecimal values cannot reach the generic threshold, however random they are.
     if entropy == GENERIC and (_HEXADECIMAL.fullmatch(value) or _alternates(value)):
         entropy = 3.0

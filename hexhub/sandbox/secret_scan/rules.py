@@ -15,6 +15,8 @@ RANDOM = 3.5
 """For values that are recognizable only by the name they are assigned to."""
 GENERIC = 4.2
 """For values with a generic name, such as `password`."""
+SYMBOLIC = 3.8
+"""For such values with arbitrary symbols, as from a password manager."""
 CHOSEN = 1.5
 """For passwords that a user may have chosen."""
 
@@ -498,6 +500,12 @@ _OWN = (
         rf"(?i:{_GENERIC_NAMES})(?:[0-9A-Za-z_]{{0,20}}{BINDS_STRING}|\({_QUOTE})"
         rf"([0-9A-Za-z+/_=.!@$%^&*-]{{20,200}}){_STRING_END}",
         GENERIC,
+    ),
+    Rule(
+        GENERIC_KIND,
+        (_GENERIC_NAMES,),
+        rf'(?i:{_GENERIC_NAMES})[0-9A-Za-z_]{{0,20}}{BINDS_STRING}([!#-~]{{20,100}})"',
+        SYMBOLIC,
     ),
 )
 

@@ -93,3 +93,25 @@ def test_too_many_candidates_make_the_scan_incomplete(monkeypatch):
     body = tarball("pine", "1.0.0", {"a": b" ".join(b"%032x" % n for n in range(4))})
     assert "too many" in parse_scan_result(process.scan(body)).why_not
     assert parse_scan_result(process.scan(body, ["a"])).why_not is None
+
+
+def test_most_random_passwords_with_symbols_are_found():
+    rng, letters = random.Random(5), string.ascii_letters + string.digits
+    values = ("".join(rng.choices(letters, k=27)) for _ in range(100))
+    lines = (f'password: "{each[:9]}{rng.choice("#?(~:;,<")}{each[9:]}"' for each in values)
+    assert sum(len(found(file=line.encode())) for line in lines) >= 85
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "#{Qx7.K2m(aB3)}-#{Zp9.R4t(cD5)}",
+        "$argon2id$v=19$m=65536,t=3,p=4$c2FsdFNhbHQ5$R2dXk8ZpQ3vB7nM1",
+        "https://v.io/Qx7K2maB3Zp9R4tcD5",
+        "^(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9]).{8,64}$",
+        "user[password_confirmation]",
+        "Shop.Vault.fetch!(:DbPassword2)",
+    ],
+)
+def test_syntax_with_symbols_is_not_reported(value):
+    assert found(file=f'password: "{value}"'.encode()) == ()
