@@ -104,15 +104,21 @@ def mix_policy(target: Target) -> str:
 
 def rebar3_publish(target: Target) -> str:
     """The commands that publish a package to the hub with rebar3."""
-    return _with_api(target, f"rebar3 hex publish --repo {target.repository} --yes")
+    # With `--repo hexpm`, rebar3 3.28 crashes, and writes the key to rebar3.crashdump.
+    repository = f" --repo {target.repository}" if target.private else ""
+    return _with_api(target, f"rebar3 hex publish{repository} --yes")
+
+
+GLEAM_EXPORT = "rm -rf build && gleam export hex-tarball"
+"""An earlier version's tarball would otherwise receive this version's documentation."""
 
 
 def gleam_publish(target: Target) -> str:
     """The commands that publish a Gleam package. `gleam publish` always connects to hex.pm."""
     hub = target.url + (" --hub-allow-http" if target.url.startswith("http:") else "")
     return (
-        "gleam export hex-tarball && gleam docs build && \\\n"
-        f"HEXHUB_API_KEY={target.publish_key} hexhub publish build/{target.package}-{target.version}.tar \\\n"
+        f"{GLEAM_EXPORT} && gleam docs build && \\\n"
+        f"HEXHUB_API_KEY={target.publish_key} hexhub publish build/*.tar \\\n"
         f"  --hub {hub} --organization {quote_argument(target.repository)}"
         f" --docs build/dev/docs/{target.package}"
     )

@@ -74,6 +74,7 @@ def _with_profile(target: Target, fetch: str, fetch_in_image: Sequence[str]) -> 
             f". {IMAGE_PROFILE}/env.sh",
             *fetch_in_image,
             f"{in_image} logout",
+            f"chmod 755 {IMAGE_PROFILE}",  # for a later USER step; it no longer has a key
         ],
         image_downloads={f"{target.url}/hexhub-setup": IMAGE_SCRIPT},
         # Without them, a later step would request private names from hex.pm.

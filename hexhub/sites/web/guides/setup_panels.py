@@ -228,8 +228,7 @@ def _publish(target: Target, tool: str) -> list[Step]:
         "Without it, run mix hex.publish package.",
         "rebar3": "rebar3 does not report a pending approval or secret scan findings, "
         "so check the package page afterward.",
-        "gleam": "Adjust the package name and version. "
-        "Do not use gleam publish, which connects to hex.pm.",
+        "gleam": "Adjust the package name. Do not use gleam publish, which connects to hex.pm.",
     }
     publish = _step(
         target,
@@ -240,12 +239,18 @@ def _publish(target: Target, tool: str) -> list[Step]:
         else "The command contains your new API key.",
         "" if target.private else "Everyone who can read this hub can download the source code.",
         tool_notes[tool],
+        "Before rebar3 3.28, add --repo hexpm." if tool == "rebar3" and not target.private else "",
     )
     if tool == "gleam":
         return [publish]
     if tool == "mix":
         return [*_prepare_mix_publish(target), publish]
     note = "Merge the second line with any existing hex term."
+    if not target.has_upstream:
+        note += (
+            " This hub has no upstream, so it cannot serve the plugin. Put rebar3_hex and its"
+            " dependencies in _checkouts, or ask an administrator to import them."
+        )
     return [_step(target, "rebar3-plugin", "Add the publishing plugin", note), publish]
 
 
