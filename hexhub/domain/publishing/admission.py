@@ -13,12 +13,11 @@ from datetime import datetime, timedelta
 from enum import Flag, auto
 
 from cluster import View
-from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import publishing_rules, quotas, resolver
 from hexhub.domain.core import provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import locks
-from hexhub.domain.publishing import secret_scans
+from hexhub.domain.publishing import private_names, secret_scans
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Forbidden, Invalid
 from hexhub.schema import (
@@ -139,12 +138,10 @@ def _check_new_name(view: View, submission: Submission, package: Package | None)
         upstream_names.check_new(view, repository, name, submission.upstream.clash)
 
 
-def _check_not_private(view: View, submission: Submission, package: Package | None) -> None:
+def _check_not_private(view: View, submission: Submission, _: Package | None) -> None:
     release, publisher = submission.release, submission.publisher
-    if package is None and release.repository == PUBLIC and publisher is not None:
-        # Only the publisher's own organizations: a refusal would disclose another one's names.
-        organizations = set(viewers.repositories(view, viewers.authenticated(publisher))) - {PUBLIC}
-        upstream_names.check_not_private(view, release.package, sorted(organizations))
+    if release.repository == PUBLIC and publisher is not None:
+        private_names.check_public_release(view, publisher, release.package)
 
 
 def _check_not_reserved(view: View, submission: Submission, _: Package | None) -> None:

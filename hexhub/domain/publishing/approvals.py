@@ -509,13 +509,17 @@ def delete_docs(
 
 def revert(
     tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
-) -> None:
-    """Withdraw a staged release or, if there is none, revert the published release."""
+) -> bool:
+    """Withdraw a staged release or, if there is none, revert the published release.
+
+    Returns whether the version is still published.
+    """
     _, row = _for_maintainer(tx, origin, repository, name, version)
     if row is not None:
         _withdraw(tx, origin, row, now)
     if row is None or row.docs_only:
         releases.revert(tx, origin, repository, name, version, now)
+    return row is not None and tx.get(Release, repository, name, row.version) is not None
 
 
 def delete_expired(tx: Transaction, now: datetime) -> int:

@@ -26,15 +26,10 @@ from hexhub.schema import (
     Organization,
     Package,
     ReservedName,
-    StagedRelease,
 )
 
 PATTERN = re.compile(r"[a-z0-9_*]{2,128}")
 CLASH = "exists at the upstream; an administrator can allow it"
-PRIVATE = (
-    "is private in {organization}; publish with `--organization {organization}`, or to make it "
-    "public, ask an administrator to run `hexhub package allow hexpm/{name}`"
-)
 WITHHELD, FORK, SERVED = "withheld", "fork", "served"
 
 
@@ -151,19 +146,6 @@ def check_new(view: View, repository: str, name: str, clash: str) -> None:
     """Raise Invalid for a new name that exists at the upstream, unless the operator allowed it."""
     if clash == "exists" and view.get(AllowedName, name, repository) is None:
         raise Invalid({"name": CLASH})
-
-
-def check_not_private(view: View, name: str, organizations: Iterable[str]) -> None:
-    """Raise Invalid for a new public package that one of these organizations has privately.
-
-    Otherwise, one omitted option would disclose the source of the private package.
-    """
-    allowed = view.get(AllowedName, name, PUBLIC)
-    if allowed is not None and allowed.wins == "own":  # `upstream` only ends a withholding
-        return
-    for each in organizations:
-        if view.get(Package, each, name) is not None or view.count(StagedRelease, each, name):
-            raise Invalid({"name": PRIVATE.format(organization=each, name=name)})
 
 
 def list_unchecked(view: View) -> list[Package]:

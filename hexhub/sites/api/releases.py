@@ -11,7 +11,14 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import validation
 from hexhub.domain.operations import upstreams
-from hexhub.domain.publishing import admission, approvals, candidates, releases, requirements
+from hexhub.domain.publishing import (
+    admission,
+    approvals,
+    candidates,
+    private_names,
+    releases,
+    requirements,
+)
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.rate_limits import PUBLISH
@@ -30,10 +37,6 @@ from hexhub.sites.shared.releases import secret_scanning
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
 
-NEW_PUBLIC_PACKAGE = (
-    "{} is now a public package on this hub. If it should be private, ask an administrator to move "
-    "it to your organization"
-)
 WARNINGS_SHOWN = 3
 
 routes = Routes(api)
@@ -186,12 +189,13 @@ async def _publish(
         call.message = responses.quoted_message(found)
     if read.warnings and call.message is None:
         call.message = responses.quoted_message(_in_one_line(read.warnings))
-    if release.repository == PUBLIC and published.is_new_package:
-        responses.prepend_message(call, NEW_PUBLIC_PACKAGE.format(release.package))
     if len(read.files) > MANY_FILES:
         hub.files.unpacked.start_unpacking("package", release.outer_checksum)
     with hub.store.view() as view:
         value = render.release_published(hub, view, release)
+        is_new = published.is_new_package
+        if warning := private_names.find_warning(view, call.actor, release, is_new=is_new):
+            responses.prepend_message(call, warning)
     return responses.resource(
         call,
         value,
@@ -242,7 +246,7 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
 @routes.delete("/repos/{repository}/packages/{name}/releases/{version}", allow=access.PUBLISHER)
 async def revert(call: Call) -> StreamResponse:
     """Revert a release."""
-    await call.hub.store.transact(
+    remains = await call.hub.store.transact(
         approvals.revert,
         call.origin,
         repository(call),
@@ -250,4 +254,7 @@ async def revert(call: Call) -> StreamResponse:
         call.path["version"],
         call.now,
     )
+    if remains:
+        text = "only the staged replacement was withdrawn. To revert the published release, repeat this"
+        responses.prepend_message(call, text)
     return responses.empty()

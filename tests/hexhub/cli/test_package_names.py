@@ -162,3 +162,20 @@ async def test_a_private_name_is_not_published_publicly_until_it_is_allowed(node
 async def test_a_private_name_is_not_disclosed_to_other_publishers(node):
     assert (await node.mara.publish(package("billing"), repository="acme")).status == 201
     assert (await (await node.hub.user("olaf")).publish(package("billing"))).status == 201
+
+
+@pytest.mark.parametrize(("days", "status"), [(1, 422), (60, 201)])
+async def test_a_corrected_package_is_not_published_publicly_again(node, days, status):
+    await node.mara.publish(package("billing"))
+    node.hub.clock.advance(days * 86400)
+    private = await node.mara.publish(package("billing"), repository="acme")
+    assert "package remove hexpm/billing" in private.headers["X-Hex-Message"]
+    again = await node.mara.publish(package("billing", "1.1.0"))
+    assert again.status == status
+    assert "acme" in (again.errors["name"] if status == 422 else again.headers["X-Hex-Message"])
+
+
+async def test_a_reverted_private_package_is_not_published_publicly(node):
+    await node.mara.publish(package("billing"), repository="acme")
+    assert (await node.mara.delete("/api/repos/acme/packages/billing/releases/1.0.0")).status == 204
+    assert (await node.mara.publish(package("billing"))).status == 422
