@@ -73,6 +73,14 @@ class HubSource:
         self._check_repository()
         return self._client.repository
 
+    async def needs_credentials(self) -> bool:
+        return bool(self._names) and await self._client.needs_credentials(min(self._names))
+
+    async def find_sibling(self, repository: str) -> str | None:
+        is_root = self._client.place.organization is None
+        exists = is_root and await self._client.has_repository(repository)
+        return f"Add --organization {repository}" if exists else None
+
     async def has_package(self, name: str) -> bool:
         if name in self._names or not self._scope.packages:
             return name in self._names
@@ -128,6 +136,9 @@ class HubSource:
 
     async def unread_versions(self) -> dict[str, str]:
         hidden = await self._hidden_versions() if self._client.place.organization else {}
+        if "/repos/" in self._client.place.registry_url:
+            text = "are detected only with the server's root URL and --organization"
+            self._report.tolerate("blocked releases", text)
         index = await self._client.versions()
         if index is None:
             return hidden
@@ -139,8 +150,9 @@ class HubSource:
         try:
             listed = await self._client.api_releases()
         except (Unverifiable, SourceUnavailable) as error:
-            self._report.warnings["blocked releases"] = (
-                f"{error}, so a release that its registry omits would not be noticed"
+            self._report.tolerate(
+                "blocked releases",
+                f"{error}, so a release that its registry omits would not be noticed",
             )
             return {}
         hidden: dict[str, str] = {}

@@ -104,10 +104,10 @@ def hub(
     from hexhub.cli.imports.hub import HubSource, ImportScope
     from hexhub.cli.imports.journal import Journal
     from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
-    from hexhub.cli.imports.renaming import Renaming
     from hexhub.cli.imports.source import SourceUnavailable
     from hexhub.cli.imports.source_client import connect_source
     from hexhub.cli.imports.target import Target
+    from hexhub.cli.imports.target_check import TargetCheck
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
@@ -119,7 +119,8 @@ def hub(
         async with connect_source(place, ca_file, patient=True) as client:
             await client.trust(pem, fingerprint, tls=trust_tls)
             source = HubSource(client, scope, journal, report)
-            await Pipeline(source, target, report, user=user, dry_run=dry_run).run(Renaming(rename))
+            pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run)
+            await pipeline.run(TargetCheck(repository is None, rename))
             if client.tls_only:
                 report.warnings["signature"] = (
                     f"{len(client.tls_only)} registry files have no valid signature, and were "
@@ -135,9 +136,10 @@ def hub(
     if NO_TARGET in report.skipped:
         raise Failed(with_hub(report.skipped[NO_TARGET]), ExitCode.NOT_FOUND)
     if (owners and journal.owners) or (docs and journal.docs):
-        report.warnings["resumed"] = (
+        report.tolerate(
+            "resumed",
             "some owners and docs were read by the interrupted run: "
-            "run this again if they have changed since"
+            "run this again if they have changed since",
         )
     if INTERRUPTED not in report.skipped:
         journal.delete()

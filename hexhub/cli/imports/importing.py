@@ -62,17 +62,18 @@ def static(
     """
     from hexhub.cli.imports.facts import FactsImport
     from hexhub.cli.imports.pipeline import Pipeline
-    from hexhub.cli.imports.renaming import Renaming
     from hexhub.cli.imports.static import default_repository, open_static
     from hexhub.cli.imports.target import Target
+    from hexhub.cli.imports.target_check import TargetCheck
 
     report = ImportReport()
     source = open_static(folder, report)
+    check = TargetCheck(repository is None, rename)
     repository = default_repository(source) if repository is None else repository
     target = Target(options, repository)
     facts = FactsImport(folder, target, report, dry_run=dry_run)
     pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run, facts=facts)
-    asyncio.run(pipeline.run(Renaming(rename, folder)))
+    asyncio.run(pipeline.run(check))
     report.finish(as_json=as_json, dry_run=dry_run)
 
 
@@ -93,6 +94,7 @@ def phoenix(
     from hexhub.cli.imports.phoenix import PhoenixBackup
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.target import Target
+    from hexhub.cli.imports.target_check import TargetCheck
 
     report, target = ImportReport(), Target(options, "hexpm" if repository is None else repository)
     try:
@@ -102,7 +104,8 @@ def phoenix(
                 source.require_public()
             elif repository == "hexpm":
                 source.warn_about_private_packages(report)
-            asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
+            pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run)
+            asyncio.run(pipeline.run(TargetCheck(repository is None)))
     except READ_ERRORS as error:
         raise Failed(f"{file} cannot be read: {error}", ExitCode.CORRUPT) from None
     report.finish(as_json=as_json, dry_run=dry_run)

@@ -83,6 +83,12 @@ class PhoenixBackup:
     async def signed_repository(self) -> str | None:
         return None
 
+    async def needs_credentials(self) -> bool:
+        return False
+
+    async def find_sibling(self, repository: str) -> str | None:
+        return None
+
     async def has_package(self, name: str) -> bool:
         return name in self._listed
 

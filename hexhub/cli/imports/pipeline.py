@@ -19,7 +19,7 @@ from hexhub.cli.imports.comparison import Difference, Expected, Resolution
 from hexhub.cli.imports.dependencies import check_dependencies
 from hexhub.cli.imports.facts import FactsImport
 from hexhub.cli.imports.preview import Preview
-from hexhub.cli.imports.renaming import Renaming
+from hexhub.cli.imports.public_copies import PublicCopies
 from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
     NO_DOCS,
@@ -31,9 +31,11 @@ from hexhub.cli.imports.source import (
     Unverifiable,
 )
 from hexhub.cli.imports.target import HubPackage, Target
+from hexhub.cli.imports.target_check import TargetCheck
 from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
 from hexhub.errors import Malformed
 from hexhub.formats.packages.version import Version
+from hexhub.schema import PUBLIC
 
 CONCURRENCY = 4
 FAILURES_MAX = 5
@@ -48,6 +50,10 @@ PREVIEW_COUNTS = {
 ADVISORY_MISSING = (
     "is not copied, so the hub's rules and gate ignore it: "
     "import its OSV record with `hexhub advisory import`"
+)
+PUBLIC_COPY = (
+    "name: exists at the upstream with the same files, which its dependents use instead, so no "
+    "action is needed; to import it as a fork anyway: hexhub package allow {}/{}"
 )
 LIMITED = (
     "a hub before 0.4.0 cannot report dependency repositories, retirement reasons, owners or "
@@ -75,9 +81,10 @@ class Pipeline:
         self._organizations: frozenset[str] = frozenset()
         self._preview = Preview(None, ())
         self._roles: dict[str, str] | None = None
+        self._copies = PublicCopies(source, target, [])
         self._done = self._failures = 0
 
-    async def run(self, renaming: Renaming | None = None) -> None:
+    async def run(self, check: TargetCheck) -> None:
         """Fill the report. Raises Failed if the hub is unavailable or refuses the caller."""
         names = await self._source.names()
         accounts = await self._target.accounts()
@@ -97,8 +104,9 @@ class Pipeline:
                 f"create it with `hexhub org create {self._target.repository} --admin {self._user}`"
             )
             return
-        if renaming:
-            await renaming.check(self._source, names, self._target, self._report)
+        await check.run(self._source, names, self._target, self._report)
+        if self._roles is not None and await self._source.signed_repository() in (None, PUBLIC):
+            self._copies = PublicCopies(self._source, self._target, names)
         await self._import_accounts()
         if self._facts:
             await self._facts.start()
@@ -168,6 +176,11 @@ class Pipeline:
         if not found and not (self._facts and name in self._facts.covered):
             return
         hub, facts = await self._target.read(name), None
+        if hub.upstream_checksums and await self._copies.includes(name):
+            text = PUBLIC_COPY.format(self._target.repository, name)
+            self._report.skipped |= {each.file: text for each in found}
+            return
+        found = [await self._copies.redirect(each) for each in found]
         if self._facts:
             facts, found = await self._facts.apply(name, found, hub)
         else:

@@ -84,6 +84,12 @@ class Source(Protocol):
     async def signed_repository(self) -> str | None:
         """Return the repository that the source is signed for. Call `names` first."""
 
+    async def needs_credentials(self) -> bool:
+        """Return whether the source is known to refuse anonymous readers."""
+
+    async def find_sibling(self, repository: str) -> str | None:
+        """If the source's server or export also has this repository, return how to select it."""
+
     async def has_package(self, name: str) -> bool:
         """Return whether the source lists a package, even outside the selection."""
 

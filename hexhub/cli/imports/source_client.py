@@ -283,6 +283,22 @@ class SourceClient:
             return status == 200 and bool(json.loads(body)["name"] == name)
         return False
 
+    async def needs_credentials(self, name: str) -> bool:
+        """Whether an anonymous request for a package's entry is refused."""
+        if not (self.place.key or self._logins):
+            return False
+        url = f"{self.place.tree}/packages/{_quoted(name)}"
+        status, body = await self._fetch(url, RESOURCE_SIZE_MAX, gzipped=True, anonymous=True)
+        return status != 200 or not body.startswith(GZIP_MAGIC)  # a sign-in page has status 200
+
+    async def has_repository(self, name: str) -> bool:
+        """Whether the server has a readable organization of this name."""
+        url = f"{_below(self.place.registry_url, name)}/names"
+        with suppress(SourceUnavailable, Malformed):
+            status, body = await self._fetch(url, RESOURCE_SIZE_MAX, gzipped=True)
+            return status == 200 and body.startswith(GZIP_MAGIC)
+        return False
+
     def _same(self, repository: str) -> None:
         self.repository = self.repository or repository
         if repository != self.repository:
@@ -330,11 +346,14 @@ class SourceClient:
         *,
         gzipped: bool = False,
         accept: str = "*/*",
+        anonymous: bool = False,
         on_response: OnResponse | None = None,
     ) -> tuple[int, bytes]:
         """Return the final status and body. Retries transient failures and awaits rate limits."""
         credential = self.place.key or self._logins.get(urlsplit(url).hostname or "")
-        headers = {"Accept": accept} | ({"Authorization": credential} if credential else {})
+        headers = {"Accept": accept} | (
+            {"Authorization": credential} if credential and not anonymous else {}
+        )
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
             limited, delay_s, redirects = False, None, list[URL]()

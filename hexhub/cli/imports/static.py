@@ -90,6 +90,15 @@ class _Directory:
     async def signed_repository(self) -> str | None:
         return None
 
+    async def needs_credentials(self) -> bool:
+        return False
+
+    async def find_sibling(self, repository: str) -> str | None:
+        folder = self._folder.resolve()
+        sibling = folder.parent / repository
+        is_other = folder.parent.name == "repos" and sibling != folder
+        return f"Import {sibling}" if is_other and (sibling / "names").exists() else None
+
     async def confirms_organization(self, name: str) -> bool:
         return False
 
@@ -192,6 +201,10 @@ class StaticRegistry(_Directory):
         skipped = self._report.skipped
         try:
             payload = self._read_signed(self._folder / "names")
+            if payload is None and not (self._folder / "versions").exists():
+                raise Malformed(
+                    "is missing, so the directory may be incomplete: copy or export it again"
+                )
             listed = registry.decode_names(payload).packages if payload else ()
             for name in {entry.name for entry in listed} - self._names:
                 skipped[f"packages/{name}"] = "the registry lists it, but the file is missing"

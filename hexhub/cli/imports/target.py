@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed, Options, quote_segment
 from hexhub.cli.imports.old_hub import OldHubLog
 from hexhub.formats.repository.export_facts import PackageFacts
@@ -67,6 +68,8 @@ class HubPackage(msgspec.Struct, frozen=True):
     facts: PackageFacts | None = None
     """The facts of the newest package export that the hub has imported."""
     advisories: frozenset[str] = frozenset()
+    upstream_checksums: frozenset[str] = frozenset()
+    """The tarballs of the upstream package whose name prevents this one's import."""
     limited: bool = False
     """Whether a hub before 0.4.0 reported it. Owners and changes then predate this import."""
 
@@ -108,10 +111,15 @@ class Target:
         rows = await self._request("GET", f"/orgs/{quote_segment(self.repository)}/members")
         return {row["username"]: row["role"] for row in rows}
 
-    async def package_names(self) -> set[str]:
-        """Return the packages of the repository."""
-        query = {"repository": self.repository}
-        rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
+    async def package_names(self, *, everywhere: bool = False) -> set[str]:
+        """Return the packages of the repository, or of all repositories."""
+        query = {} if everywhere else {"repository": self.repository}
+        try:
+            rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
+        except Failed as error:
+            if not is_unknown_route(error):  # the first release has no such list
+                raise
+            return set()
         return {row["name"] for row in rows}
 
     async def advisory_packages(self) -> dict[str, list[str]]:

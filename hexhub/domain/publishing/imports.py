@@ -69,7 +69,10 @@ def import_release(
     )
     bypassed = admission.bypassed_by_import(tx, repository, candidate.name, settings)
     details = {"import": {"publisher": publisher.name, "bypassed": bypassed}}
-    releases.put(tx, origin, release, candidate.meta, clash, now, details)
+    published = releases.put(tx, origin, release, candidate.meta, clash, now, details)
+    if repository == PUBLIC and clash == "unchecked":
+        # It already has users, so an upstream namesake must not replace it after the outage.
+        tx.put(msgspec.structs.replace(published.package, unchecked_at=None))
 
 
 def check_docs(view: View, release: Release, now: datetime) -> None:

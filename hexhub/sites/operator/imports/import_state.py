@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import asdict
 from datetime import datetime
 from typing import Any
@@ -11,9 +12,10 @@ from cluster import Store
 from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories, advisory_import, hosted_verdicts
 from hexhub.domain.publishing import import_history, imported_facts, imports, releases
+from hexhub.errors import HubError
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Owner, Package, Release
+from hexhub.schema import PUBLIC, AllowedName, Owner, Package, Release
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.operator.imports.importing import (
@@ -34,6 +36,7 @@ routes = Routes(operator_pipeline)
     returns="""{owners: {'*': str}, releases: {'*': {outer: str, inner: str,
     dependencies: {'*': str}, retired: bool, reason: str|null, message: str|null,
     docs: str|null, blocked: bool}}, facts: object|null, advisories: [str],
+    upstream_checksums: [str],
     missing_objects: [str], changes: {moved_to: str|null, reverted: [str],
     published: [str], retirements: [str], docs: [str], owners: [str], imported_owners: [str],
     transferred: bool, stand_in: str|null}}""",
@@ -43,7 +46,8 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
     """Return the releases and owners of `package`, and the `changes` that no import made.
 
     `missing_objects` has the checksums of its tarballs and docs that are missing or damaged.
-    `facts` are those of the newest imported package export.
+    `facts` are those of the newest imported package export. `upstream_checksums` has the tarballs
+    of an upstream package whose name prevents the import.
     """
     value = await asyncio.to_thread(
         _read, call.hub.store, target_repository(call), package, call.now
@@ -59,7 +63,23 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
         batch = checksums[start : start + LOOKUPS_AT_ONCE]
         stored = await asyncio.gather(*(is_stored(call, bytes.fromhex(each)) for each in batch))
         missing += [each for each, found in zip(batch, stored, strict=True) if not found]
-    return value | {"missing_objects": missing}
+    upstream = [] if value["releases"] else await _upstream_checksums(call, package)
+    return value | {"missing_objects": missing, "upstream_checksums": upstream}
+
+
+async def _upstream_checksums(call: Call, name: str) -> list[str]:
+    mirror, repository = call.hub.mirror, target_repository(call)
+    with call.hub.store.view() as view:
+        if mirror is None or repository == PUBLIC or view.get(AllowedName, name, repository):
+            return []
+    with suppress(HubError):  # the upload then reports the conflict
+        await mirror.entries("names")
+        if await mirror.names.check_collision(name) == "exists":  # so the name is not private
+            _, known = await mirror.releases.package(name, trust_lists=True)
+            return [
+                each.outer_checksum.hex() for each in known.releases.values() if each.outer_checksum
+            ]
+    return []
 
 
 def _read(store: Store, repository: str, name: str, now: datetime) -> dict[str, Any]:
