@@ -13,6 +13,8 @@ from functools import partial
 
 from cachetools import LRUCache
 
+from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog.merged_advisories import add_imported
 from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.known_package import KnownPackage
@@ -66,7 +68,8 @@ class MergedRepository:
         if verdicts.error is not None:
             raise verdicts.error
         offered = await mirror.offline.installable(name)
-        source = (known.revision, tuple(verdicts.blocked), offered, self._key.public.fingerprint)
+        fingerprint, imported = self._key.public.fingerprint, mirror.active_rules.changes
+        source = (known.revision, tuple(verdicts.blocked), offered, fingerprint, imported)
         cached = self._memo.get(copy.row.path, source, mirror.now())
         if cached is None:
             sign = partial(self._sign, copy, known, verdicts.blocked, offered, source)
@@ -85,9 +88,17 @@ class MergedRepository:
     ) -> Signed:
         files, package = self._mirror.verified, known.entry
         assert package is not None
+        with self._mirror.store.view() as view:
+            rows = advisories.of_package(view, self._name, package.name.lower())
+        if rows:
+            package = await files.on_thread(partial(add_imported, package, self._name, rows))
         left = signing.remove_blocked(package, blocked).releases
         releases = tuple(each for each in left if offered is None or each.version in offered)
-        if len(releases) == len(package.releases) and not known.is_amended:
+        if (
+            len(releases) == len(package.releases)
+            and package is known.entry
+            and not known.is_amended
+        ):
             # Reuse the upstream's payload to preserve unknown fields.
             payload = await files.payload(copy.row)
         else:

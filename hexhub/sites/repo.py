@@ -17,7 +17,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import Forbidden, HubError, NotFound, RefusedByRule, Unauthenticated
+from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
 from hexhub.formats.repository import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
@@ -63,7 +63,7 @@ async def _serve_reader(call: Call, handler: Handler) -> StreamResponse:
             path = call.route.pattern.partition("{repository}/")[2].format_map(call.path)
             return await repo_mirror.serve_named(call, upstream.mirror, path)
         return await handler(call)
-    except (NotFound, RefusedByRule) as error:
+    except HubError as error:
         if (response := await repo_refusals.replace_cached_copy(call, error)) is None:
             raise
         return response

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import io
 import tarfile
+from fnmatch import fnmatchcase
 from functools import cache
 from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.errors import NotFound, RefusedByRule
+from hexhub.errors import HubError, NotFound, RefusedByRule
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http import client_workarounds, responses
 from hexhub.http.call import Call
@@ -25,14 +26,16 @@ from hexhub.sites.shared.content import archives
 HEADERS = {"Content-Type": repo_mirror.OCTETS, "Cache-Control": "no-store"}
 
 
-async def replace_cached_copy(call: Call, error: NotFound | RefusedByRule) -> StreamResponse | None:
+async def replace_cached_copy(call: Call, error: HubError) -> StreamResponse | None:
     """Return the response for an authorized caller, or None if the error is sufficient."""
     if (wanted := _cached_resource(call)) is None:
         return None
-    if isinstance(error, NotFound):
-        if not await _was_removed(call, wanted):
+    if not isinstance(error, RefusedByRule):
+        if (
+            reason := await _find_reason(call, wanted, is_absent=isinstance(error, NotFound))
+        ) is None:
             return None
-        call.message = responses.quoted_message(f"{wanted.name} was removed from the repository")
+        call.message = responses.quoted_message(f"{wanted.name} {reason}")
     call.cache_terms = None
     if wanted.version:  # rebar3 overwrites its copy, and fails to unpack it
         return Response(body=_invalid_tarball(), headers=HEADERS | {"ETag": '"blocked"'})
@@ -54,16 +57,52 @@ def _invalid_tarball() -> bytes:
 
 
 def _cached_resource(call: Call) -> resource_path.Resource | None:
+    """`If-None-Match` does not identify a client with a copy, because caching proxies remove it."""
     pattern, agent = call.route.pattern, call.user_agent
     if pattern.endswith("/packages/{name}") and client_workarounds.is_hex(agent):
-        # Not every version of Hex makes this request conditional.
         is_relayed = call.hub.upstreams.mirror(archives.repository(call)) is not None
         if pattern.startswith("/repo/") or not is_relayed:
             return resource_path.parse(f"packages/{call.path['name']}")
-    is_cached = client_workarounds.is_rebar3(agent) and "If-None-Match" in call.request.headers
-    if pattern.endswith("/tarballs/{file}") and is_cached:
+    if pattern.endswith("/tarballs/{file}") and client_workarounds.is_rebar3(agent):
         return resource_path.parse(f"tarballs/{call.path['file']}")
     return None
+
+
+async def _find_reason(
+    call: Call, wanted: resource_path.Resource, *, is_absent: bool
+) -> str | None:
+    """A failed lookup precedes the rules. Without a reason, a client's copy may be the last one."""
+    repository, name = archives.repository(call), wanted.name
+    is_hosted = repository == PUBLIC and archives.is_hosted(call, name)
+    if not is_hosted and _is_denied(call, wanted, is_absent=is_absent):
+        return "is blocked by a deny rule"
+    if not is_absent:
+        return None
+    if await _was_removed(call, wanted):
+        return "was removed from the repository"
+    mirror = call.hub.upstreams.mirror(repository)
+    if (
+        mirror is not None
+        and mirror.cached.get(f"packages/{name}")
+        and mirror.names.withheld_among([name])
+    ):
+        return "is withheld, because its name is reserved or private"
+    return None
+
+
+def _is_denied(call: Call, wanted: resource_path.Resource, *, is_absent: bool) -> bool:
+    rules = call.hub.registry.filtered.rules.for_repository(archives.repository(call))
+    if wanted.version:
+        rule = rules.decisive(wanted.name, wanted.version)
+        return rule is not None and rule.kind == "deny"
+    # In allowlist mode, an unknown name must remain a 404.
+    named = [
+        each
+        for each in rules.rules
+        if each.pattern.strip("*") and fnmatchcase(wanted.name.lower(), each.pattern.lower())
+    ]
+    is_denied = any(each.kind == "deny" and (is_absent or not each.requirement) for each in named)
+    return is_denied and not any(each.kind == "allow" for each in named)
 
 
 async def _was_removed(call: Call, wanted: resource_path.Resource) -> bool:

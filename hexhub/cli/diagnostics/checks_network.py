@@ -235,7 +235,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
     host = urlsplit(config.upstream_repo_url).hostname
     before = now()
     try:
-        date, refusal = asyncio.run(_probe_upstream(config))
+        date, refusal, status = asyncio.run(_probe_upstream(config))
     except (ClientError, Failed, OSError, ValueError) as error:
         reason = str(error) or type(error).__name__
         if isinstance(error, ClientSSLError | Failed):
@@ -244,8 +244,12 @@ def check_upstream(config: Config) -> Iterator[Finding]:
             fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
         yield Finding("upstream", "note", f"{host} cannot be reached ({reason})", fix)
         return
-    if refusal:
-        fix = "check HEXHUB_UPSTREAM_AUTH_KEY"
+    fix = "check HEXHUB_UPSTREAM_AUTH_KEY"
+    # Another hub responds to a rejected key with 404.
+    if status in (401, 403, 404) and config.upstream_repo_url.endswith("/repo"):
+        problem = f"{host} did not return its package list ({refusal or f'status {status}'})"
+        yield Finding("upstream", "bad" if config.upstream_auth_key else "note", problem, fix)
+    elif refusal:
         yield Finding("upstream", "note", f"{host} refused the request ({refusal})", fix)
     else:
         yield Finding("upstream", "ok", f"{host} is reachable")
@@ -255,8 +259,8 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
 
 
-async def _probe_upstream(config: Config) -> tuple[datetime | None, str]:
-    """Return the time in the upstream's Date header, and its refusal if it explains one."""
+async def _probe_upstream(config: Config) -> tuple[datetime | None, str, int]:
+    """Return the time in the upstream's Date header, any explained refusal, and the status."""
     from hexhub.mirror.client import refusal_messages  # deferred for startup time
 
     key = config.upstream_auth_key.reveal() if config.upstream_auth_key else None
@@ -271,4 +275,4 @@ async def _probe_upstream(config: Config) -> tuple[datetime | None, str]:
         await client.close()
     found = parsedate_to_datetime(text) if text else None
     refusal = refusal_messages.describe(response.status, message) if message else ""
-    return (found if found is None or found.tzinfo else None), refusal
+    return (found if found is None or found.tzinfo else None), refusal, response.status

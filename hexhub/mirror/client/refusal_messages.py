@@ -14,7 +14,8 @@ from cachetools import TTLCache
 from hexhub.clock import Clock
 from hexhub.formats.text.control_characters import without_controls
 
-STATUSES = (401, 402, 403)
+STATUSES = (401, 402, 403, 404)
+"""Another hub explains a revoked key in a 404."""
 LENGTH_MAX = 300
 LOGGED_MAX = 10
 LOG_INTERVAL_S = 600.0

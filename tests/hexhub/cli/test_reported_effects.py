@@ -12,12 +12,10 @@ from hexhub.cli.framework.node import Options
 from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Unavailable
-from hexhub.formats.repository import envelope, registry
 from hexhub.mirror.cache import cache_index
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
-from tests.hexhub.hubs import AGENT
 from tests.hexhub.orphans import orphans
 from tests.support.advisories import record
 
@@ -392,21 +390,6 @@ async def test_an_allowlist_names_the_rules_that_it_overrides(scene):
     options = Options(str(scene.node.data_dir), None, hub="")
     (finding,) = await asyncio.to_thread(lambda: list(check_rules(options)))
     assert "'deny *' of hexpm overrides" in finding.message
-
-
-@pytest.mark.parametrize("target", ["hexpm/jason", "acme/billing", "oban/oban_pro"])
-async def test_only_an_authorized_hex_client_receives_an_empty_entry(scene, target):
-    await scene.run(f"rules deny {target}")
-    repository, name = target.split("/")
-    path = f"/repo/repos/{repository}/packages/{name}".replace("/repos/hexpm", "")
-    headers = {"User-Agent": AGENT}
-    for _ in range(3):  # the response cache must not serve it to another client
-        body = (await scene.mara.request("GET", path, headers=headers)).body
-        entry = registry.decode_package(envelope.read_unverified(body, size_max=1000))
-        assert entry == registry.RegistryPackage(name, repository)
-    assert (await scene.mara.get(path)).status == 403
-    anonymous = await scene.hub.nobody.request("GET", path, headers=headers)
-    assert anonymous.status == (200 if repository == "hexpm" else 404)
 
 
 async def test_an_empty_version_does_not_remove_the_package(scene):

@@ -9,6 +9,7 @@ from functools import partial
 import pytest
 from aiohttp.web import Response
 
+from hexhub.cli.diagnostics.checks_network import check_upstream
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import HubError, NotFound
@@ -19,6 +20,7 @@ from hexhub.mirror.client.hub_detection import MISSES_MAX
 from hexhub.mirror.signatures import verification
 from hexhub.sites import repo, repo_mirror
 from tests.hexhub.domain.catalog.stored_advisories import put
+from tests.hexhub.example_config import configured
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.releases.release_states import MANUAL
@@ -96,12 +98,12 @@ async def test_the_same_rule_blocks_a_release_that_the_branch_has_cached(world, 
 
 @pytest.mark.parametrize("versions", [["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
 async def test_a_block_outlasts_a_restart_without_the_central_hub(world, versions):
-    async def after_restart(**settings):
+    async def after_restart(verdict="passed", **settings):
         url = world.central.hub.url
         node = await world.start("branch", upstream_repo_url=f"{url}/repo", **settings)
         await world.advance(minutes=5)
         tarball = await node.hub.nobody.get("/repo/tarballs/oak-1.1.0.tar")
-        return tarball.status, await gate(node.hub.nobody, "oak", "1.1.0") == {"passed"}
+        return tarball.status, await gate(node.hub.nobody, "oak", "1.1.0") == {verdict}
 
     await add_rules(world.branch, "retired")
     assert await after_restart() == (200, True)
@@ -114,7 +116,8 @@ async def test_a_block_outlasts_a_restart_without_the_central_hub(world, version
     assert [await after_restart(), await after_restart(offline="true")] == [(403, False)] * 2
 
     await add_rules(world.central, "allow oak")
-    assert [await after_restart(), await after_restart(offline="true")] == [(200, True)] * 2
+    for settings in ({}, {"offline": "true"}):
+        assert await after_restart("advisory", **settings) == (200, True)
 
 
 @pytest.mark.parametrize("versions", [["1.0.0"], ["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
@@ -395,3 +398,12 @@ async def test_the_procedure_in_the_manual_works_with_a_closed_hub(world, upstre
     branch = await world.start("new", **{name.lower(): each for name, each in settings.items()})
     assert (await branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
     assert await gate(branch.hub.nobody, "oak", "1.1.0") == {"passed"}
+
+
+async def test_doctor_fails_if_the_central_hub_rejects_the_key(world):
+    central = await world.start("closed", anonymous_read="false")
+    for key, level in (("0" * 32, "bad"), ((await central.hub.user("mara")).authorization, "ok")):
+        config = configured(
+            {"UPSTREAM_REPO_URL": f"{central.hub.url}/repo", "UPSTREAM_AUTH_KEY": key}
+        )
+        assert (await asyncio.to_thread(list, check_upstream(config)))[0].level == level
