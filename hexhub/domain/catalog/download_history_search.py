@@ -54,7 +54,7 @@ PERMANENT_LIMITS = (
     "Downloads from members that ran a release before 0.6.0, or had the history turned off, are "
     "missing.",
     "Nodes buffer downloads for a few seconds, or until they have a quorum. A crash, or a stop "
-    "without a quorum, loses the buffer.",
+    "without a quorum or with a full disk, loses the buffer.",
     "The IP address is recorded once a day. The request log has the others.",
 )
 MOVE_LIMIT = (

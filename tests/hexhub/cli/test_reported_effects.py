@@ -4,16 +4,21 @@ import asyncio
 import html
 import json
 import re
+from unittest.mock import Mock
 
 import pytest
 
 from hexhub.cli.doctor import check_rules
 from hexhub.cli.framework.node import Options
+from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog.download_history_search import Filter
 from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Unavailable
+from hexhub.health.verdict import Failure
 from hexhub.mirror.cache import cache_index
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
+from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.orphans import orphans
@@ -400,3 +405,10 @@ async def test_an_empty_version_does_not_remove_the_package(scene):
 async def test_a_default_that_shortens_a_retention_policy_is_reported(scene):
     assert (await scene.run("retention set acme --keep-days 730")).err == ""
     assert "from 730 to 90" in (await scene.run("retention set acme --keep 30")).err
+
+
+async def test_the_download_history_names_a_member_that_cannot_record(scene):
+    hub = Mock(store=scene.hub.hub.store, access_settings=scene.hub.hub.access_settings)
+    hub.health.verdict.failures = [Failure("hub2", "write", "the disk is full", is_isolated=True)]
+    page = await download_history.read_page(hub, viewers.UNRESTRICTED, Filter(), "", hub_wide=True)
+    assert "downloads from hub2 are missing" in page.match.warnings[0]

@@ -8,6 +8,7 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog.download_history_search import PAGE_SIZE, Filter, Page, search
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core.typed_names import split_package
+from hexhub.health.reports import WRITE
 from hexhub.hub import Hub
 from hexhub.sites.shared.catalog import typed_packages
 
@@ -35,4 +36,8 @@ async def read_page(
         if found.suggestions or not page.entries:
             page.match.suggestions += found.suggestions
             page.match.warnings += found.warnings
+    unable = sorted({each.member for each in hub.health.verdict.failures if each.work == WRITE})
+    if unable and not after:
+        who = ", ".join(unable) if hub_wide else "a node"
+        page.match.warn(f"Recent downloads from {who} are missing until its disk accepts writes")
     return page

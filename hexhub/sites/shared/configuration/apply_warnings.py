@@ -74,7 +74,7 @@ def _review_members(
         address = addresses.get(change.name, "").lower()
         if group and change.sign == "-":
             found[at].warnings.append(group_advice.still_member(who, where))
-        elif group and change.sign == "~" and _outranks(group.role, change.after):
+        elif group and _outranks(group.role, change.after):
             found[at].warnings.append(group_advice.still_has_role(who, group.role))
         elif change.sign == "-":
             continue

@@ -10,6 +10,7 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
+from hexhub.domain.operations import upstreams
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.formats.configuration.rule_names import display_name
@@ -65,7 +66,11 @@ def is_probable_mistake(hub: Hub, rule: Rule, match: Match) -> bool:
 
 def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
     """Warn if a rule cannot remove a release from the registry, because a vendor signs that."""
-    if hub.upstreams.get(rule.repository) is not None:
+    if (upstream := hub.upstreams.get(rule.repository)) is None:
+        return
+    if upstreams.is_organization(upstream.row):
+        match.warn("With a profile from before 0.7.0, mix still installs a cached copy")
+    else:
         match.warn(
             "The vendor's signed registry still lists blocked releases, so clients still select "
             "them and install cached copies. Exclude the version in each project, delete the "

@@ -190,7 +190,7 @@ def remedy(each: CheckedRelease) -> str:
         return f"update to {each.clean}"
     if each.held_by:
         return f"a clean version conflicts with {', '.join(each.held_by)}"
-    return "no clean version is known"
+    return "no newer clean version is known"
 
 
 def describe(one: Finding) -> str:

@@ -47,7 +47,8 @@ NOT_MATCHED = (
 )
 WRONG_SCIM_CLAIM = (
     "SCIM created this account for the email address of a sign-in whose claim differs; "
-    "correct HEXHUB_OIDC_SCIM_CLAIM, or delete the account if it belongs to another user"
+    "correct HEXHUB_OIDC_SCIM_CLAIM. After a change of provider, run `hexhub user password NAME`; "
+    "if the account belongs to another user, delete it"
 )
 UNPROVEN_ADDRESS = (
     "the provider did not verify an email address that hub.yaml lists, so its role is pending; "
@@ -161,7 +162,10 @@ async def _create(
     proved = person.address_verified and address == person.address
     with hub.store.view() as view:
         is_listed = address == person.address and pending_members.is_pending(view, address.lower())
-        provisioned = identities.find_provisioned_by_address(view, person.address)
+        # Entra ID omits `email` by default, and sends the address as the username.
+        provisioned = identities.find_provisioned_by_address(
+            view, person.address
+        ) or identities.find_provisioned_by_address(view, person.username)
     if provisioned:  # the directory would deactivate that account instead of the new one
         hub.auth.sso.failures.record(WRONG_SCIM_CLAIM, call.now, provisioned.username)
         return login.form(call, newcomer.back, NOT_MATCHED, 403)

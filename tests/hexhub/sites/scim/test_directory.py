@@ -119,6 +119,8 @@ async def test_a_wrong_scim_claim_cannot_lead_to_a_second_account(directory):
     address = row(directory, User, "mara").primary.address
     _, page = await directory.sign_in("m.lee", "1", oid="object-1", email=address)
     assert (page.status, "does not match the account" in page.text) == (403, True)
+    _, page = await directory.sign_in(address, "1", oid="object-1", email=None)
+    assert (page.status, "does not match the account" in page.text) == (403, True)
 
 
 async def test_groups_grant_roles_mapped_by_name_or_id(directory):
