@@ -67,7 +67,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     access: dict[str, str] | None = None
     """The node's access settings by name. Releases before 0.4.0 did not record them."""
     has_manual_rules: bool = False
-    """Whether the hub had package rules that no hub.yaml would restore."""
+    """Whether the hub had package rules that HEXHUB_APPLY would not restore."""
 
     @property
     def is_dispensable(self) -> bool:

@@ -41,7 +41,7 @@ from hexhub.errors import HubError, StateConflict, Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.health import membership
 from hexhub.runtime.task_runner import for_each
-from hexhub.schema import Rule, empty_node, schema
+from hexhub.schema import AppliedFile, Rule, empty_node, schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
@@ -211,9 +211,7 @@ def build_header(
         epoch=ledger.backup_epoch(view, status.cluster),
         empty=not empty_node.has_releases(view),
         access=source.access(),
-        has_manual_rules=any(
-            not get_managed(view, "rule", (row.repository, row.id)) for row in view.scan(Rule)
-        ),
+        has_manual_rules=_has_manual_rules(view),
     )
 
 
@@ -283,3 +281,12 @@ async def to_file(path: Path, pieces: AsyncIterator[bytes], reserve: Reserve | N
             await asyncio.wait_for(asyncio.shield(run_in_thread(file.discard)), DISCARD_WAIT_S)
         raise
     return size
+
+
+def _has_manual_rules(view: View) -> bool:
+    """Only HEXHUB_APPLY records its file, and only that file is applied to a new hub."""
+    is_automatic = next(view.scan(AppliedFile), None) is not None
+    return any(
+        not (is_automatic and get_managed(view, "rule", (row.repository, row.id)))
+        for row in view.scan(Rule)
+    )

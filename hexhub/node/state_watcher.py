@@ -55,6 +55,8 @@ class StateWatcher:
         # mDNS and the local checkout also find unrelated hubs.
         self._has_listed_peers = config.cluster_discovery_type != "mdns"
         self._is_started = False
+        self._unchecked: set[str] = set()
+        """The locations that have not responded since this node started empty."""
         self._first_query_at: float | None = None
         self._next_query_at = 0.0
         self._is_replica = config.cluster_role == "replica"
@@ -79,7 +81,11 @@ class StateWatcher:
     async def check_at_startup(self) -> None:
         """Also read the ownership markers, which other tasks do later."""
         hub = self._hub
-        if self._is_unused() or self._state.is_copy or copied_tables.awaits_takeover(hub.node):
+        if self._is_unused():
+            self._unchecked = set(takeovers.locations(hub))
+        may_be_replaced = any(each.replica for each in hub.node.members()) and not hub.node.replica
+        is_copy = self._state.is_copy or copied_tables.awaits_takeover(hub.node)
+        if self._unchecked or may_be_replaced or is_copy:
             with suppress(HubError, OSError, TimeoutError):
                 async with asyncio.timeout(STARTUP_WAIT_S):
                     await hub.files.collector.ownership.refresh()
@@ -212,10 +218,25 @@ class StateWatcher:
                 if is_replacement or (is_hub and self._is_unused_and_alone()):
                     return self._evidence("peer", str(other.peer))
         for location, status in takeovers.locations(self._hub).items():
-            is_foreign = status.state == "foreign" and status.needs_restore and self._is_unused()
-            if is_foreign and await takeovers.holds_data(self._hub, location) and self._is_unused():
+            is_foreign = (
+                status.state == "foreign" and status.needs_restore and self._is_new(location)
+            )
+            if (
+                is_foreign
+                and await takeovers.holds_data(self._hub, location)
+                and self._is_new(location)
+            ):
                 return self._evidence("location", location)
+            if status.state != "unknown":
+                self._unchecked.discard(location)
         return None
+
+    def _is_new(self, location: str) -> bool:
+        """A file that was cached before a slow location responded does not make this a used hub."""
+        if location not in self._unchecked or not self._is_alone():
+            return self._is_unused()
+        with self._hub.store.view() as view:
+            return not empty_node.has_client_data(view) and self._began_by_default()
 
     async def _join(self) -> None:
         evidence = self._state.evidence

@@ -237,5 +237,6 @@ def test_a_returning_voter_is_superseded_by_the_replica_that_took_over(stack, tm
     replica.command("takeover", "--yes")
     voter.start()
     until(lambda: b"superseded" in voter.request("GET", "/health").body, "the voter is superseded")
+    assert voter.try_command("takeover", "--yes").code == 5
     assert voter.publish(package("lost"), cluster.key, "acme").status == 503
     cluster.publish(replica, "recovered")

@@ -409,6 +409,8 @@ async def test_a_default_that_shortens_a_retention_policy_is_reported(scene):
 
 async def test_the_download_history_names_a_member_that_cannot_record(scene):
     hub = Mock(store=scene.hub.hub.store, access_settings=scene.hub.hub.access_settings)
-    hub.health.verdict.failures = [Failure("hub2", "write", "the disk is full", is_isolated=True)]
+    hub.health.verdict.failures = [
+        Failure(member="hub2", work="write", problem="the disk is full", is_isolated=True)
+    ]
     page = await download_history.read_page(hub, viewers.UNRESTRICTED, Filter(), "", hub_wide=True)
     assert "downloads from hub2 are missing" in page.match.warnings[0]

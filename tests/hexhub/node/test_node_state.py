@@ -3,6 +3,7 @@
 import re
 import shutil
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -10,6 +11,7 @@ from hexhub.derived.node_state import Evidence
 from hexhub.http import inactive_node
 from hexhub.node import app, background_tasks
 from hexhub.node.state_watcher import StateWatcher
+from hexhub.schema import AppliedFile
 from hexhub.storage import owner_queries
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.node.node_settings import settings_of
@@ -188,16 +190,39 @@ async def test_backups_of_an_empty_hub_are_no_evidence(tmp_path, has_releases):
         assert second.hub.hub.state.is_active != has_releases
 
 
-@pytest.mark.parametrize("is_managed", [False, True])
-async def test_backups_with_rules_that_no_file_restores_are_evidence(tmp_path, is_managed):
+@pytest.mark.parametrize("origin", ["command", "apply", "setting"])
+async def test_backups_with_rules_that_no_setting_restores_are_evidence(tmp_path, origin):
     shared, file = {"hexhub_backup_dir": str(tmp_path / "backups")}, tmp_path / "hub.yaml"
     file.write_text("rules: [deny evil]")
     async with operated(tmp_path / "first", **shared) as first:
-        await first(*(("apply", "-f", str(file)) if is_managed else ("rules", "deny", "evil")))
+        await first(
+            *(("rules", "deny", "evil") if origin == "command" else ("apply", "-f", str(file)))
+        )
+        if origin == "setting":
+            row = AppliedFile(digest="0", node="first", applied_at=first.hub.clock.now())
+            await first.hub.hub.store.transact(lambda tx: tx.put(row))
         assert (await first("backup", "run")).code == 0
     async with operated(tmp_path / "second", **shared) as second:
         await StateWatcher(second.hub.hub, settings_of(second.hub)).check_at_startup()
-        assert second.hub.hub.state.is_active == is_managed
+        assert second.hub.hub.state.is_active == (origin == "setting")
+
+
+async def test_backups_that_respond_late_are_still_evidence(tmp_path, monkeypatch):
+    shared = {"hexhub_backup_dir": str(tmp_path / "backups")}
+    async with operated(tmp_path / "first", **shared) as first:
+        await publish(first.hub, "acorn")
+        assert (await first("backup", "run")).code == 0
+    async with operated(tmp_path / "second", **shared) as second:
+        hub = second.hub.hub
+        watcher = StateWatcher(hub, settings_of(second.hub))
+        with monkeypatch.context() as slow:
+            slow.setattr(hub.backups, "read_ownership", AsyncMock(side_effect=TimeoutError))
+            await watcher.check_at_startup()
+        assert hub.state.is_active
+        assert (await second("notice", "set", "Used")).code == 0
+        await hub.backups.read_ownership(hub.backup_source())
+        await watcher.check()
+        assert hub.state.current.name == "unjoined"
 
 
 async def test_a_restored_hub_accepts_writes_immediately_after_a_disaster(drill):

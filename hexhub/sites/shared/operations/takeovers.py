@@ -54,7 +54,7 @@ async def record_claim(hub: Hub, origin: Origin, action: str, details: dict[str,
     now = hub.now()
     at = now
     if superseded_at := hub.state.superseded_at:
-        if running := await hub.node.find_successors(SUCCESSOR_WAIT_S):
+        if running := await hub.node.find_successors(SUCCESSOR_WAIT_S, replicas=True):
             raise StateConflict(
                 f"this hub was superseded by the one at {running[0].peer}, which is running: "
                 f"{hub.state.current.next_step}"
