@@ -47,6 +47,11 @@ def is_rebar3(agent: str) -> bool:
     return "(rebar3/" in agent
 
 
+def is_gleam(agent: str) -> bool:
+    """Whether this is Gleam, or its Hex library."""
+    return agent.startswith(("hexpm (", "Gleam"))
+
+
 def crashes_on_message(agent: str) -> bool:
     """Whether `x-hex-message` crashes this client: Hex 2.1.0 and later, before 2.5.0."""
     return _MESSAGE_CRASHES.search(agent) is not None

@@ -5,6 +5,7 @@ They carry the headers `X-HexHub-Origin: upstream` and `Age`.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from functools import wraps
@@ -16,9 +17,10 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.errors import NO_PAGE, HubError, NotFound
+from hexhub.errors import NO_PAGE, HubError, NotFound, Unavailable
+from hexhub.formats.packages import tarball
 from hexhub.formats.repository import resource_path
-from hexhub.http import not_found_messages, responses
+from hexhub.http import client_workarounds, not_found_messages, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.mirror.mirror import Mirror
@@ -44,7 +46,12 @@ def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
             if call.hub.source_of(PUBLIC, name) is not PackageSource.UPSTREAM:
                 with suppress(NotFound):  # the mirror responds as for any unknown name
                     return await handler(call)
-            return await _document(call, mirror, name, path(call))
+            try:
+                return await _document(call, mirror, name, path(call))
+            except Unavailable:
+                if path is not release_path or not client_workarounds.is_gleam(call.user_agent):
+                    raise
+            return await _release_from_tarball(call, mirror, name, call.path["version"])
 
         return handle
 
@@ -82,6 +89,36 @@ async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamR
     response.headers["X-Cache"] = copy.state.upper()
     response.headers["Age"] = str(int(copy.age.total_seconds()))
     return response
+
+
+async def _release_from_tarball(
+    call: Call, mirror: Mirror, name: str, version: str
+) -> StreamResponse:
+    """Gleam resolves with this route, which no prefetch or export covers. It reads only these keys."""
+    copy, (_, entry) = await mirror.tarball(name, version), await mirror.package(name)
+    release = next((each for each in entry.releases if each.version == version), None)
+    if release is None:
+        raise NotFound
+    read = await asyncio.to_thread(tarball.read_metadata, await mirror.verified.read(copy.row))
+    meta = {
+        "app": read.metadata.get("app") or name,
+        "build_tools": read.metadata.get("build_tools") or [],
+    }
+    requirements = {
+        each.package: {
+            "requirement": each.requirement,
+            "optional": bool(each.optional),
+            "app": each.app or each.package,
+        }
+        for each in release.dependencies
+    }
+    value = {
+        "version": version,
+        "checksum": read.outer_checksum.hex(),
+        "meta": meta,
+        "requirements": requirements,
+    }
+    return responses.resource(call, value, cache="private")
 
 
 async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False) -> NotFound:

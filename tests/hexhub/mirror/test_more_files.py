@@ -221,3 +221,16 @@ async def test_an_export_fetches_the_build_that_its_newer_list_selects(pair):
     assert (await cache_export.refresh(mirror, old)).why == ""
     pair.between.fault = "reset"
     assert (await pair.get(f"/{new}")).body == BUILD
+
+
+async def test_gleam_resolves_a_cached_release_without_the_upstream_api(pair):
+    await pair.publish("pine", "1.0.0")
+    body = (await pair.get("/tarballs/pine-1.0.0.tar")).body
+    pair.between.fault = "reset"
+    path = "/api/packages/pine/releases/1.0.0"
+    assert (await pair.get(path)).status == 503
+    release = (await pair.hub.nobody.get(path, User_Agent="hexpm (5.0.0)")).value
+    assert (release["checksum"], release["meta"]["app"]) == (
+        hashlib.sha256(body).hexdigest(),
+        "pine",
+    )
