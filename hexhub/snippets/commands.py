@@ -77,9 +77,9 @@ def mix_publish_docs(target: Target) -> str:
 
 def mix_revert(target: Target) -> str:
     """The commands that revert the target release with mix."""
-    return _with_api(
-        target, mix_task(target, f"hex.publish --revert {quote_argument(target.version)}")
-    )
+    # Without the option, Hex reverts in the organization that mix.exs names.
+    version, repository = quote_argument(target.version), quote_argument(target.repository)
+    return _with_api(target, f"mix hex.publish --revert {version} --organization {repository}")
 
 
 def mix_retire(target: Target) -> str:
@@ -118,7 +118,7 @@ def gleam_publish(target: Target) -> str:
     hub = target.url + (" --hub-allow-http" if target.url.startswith("http:") else "")
     return (
         f"{GLEAM_EXPORT} && gleam docs build && \\\n"
-        f"HEXHUB_API_KEY={target.publish_key} hexhub publish build/*.tar \\\n"
+        f"HEXHUB_API_KEY={target.publish_key} hexhub publish build/{target.package}-{target.version}.tar \\\n"
         f"  --hub {hub} --organization {quote_argument(target.repository)}"
         f" --docs build/dev/docs/{target.package}"
     )
@@ -128,7 +128,7 @@ def gleam_publish_curl(target: Target, key: str = KEY_PLACEHOLDER) -> str:
     """The commands that publish a Gleam package where `hexhub` is not installed."""
     prefix = f"/repos/{target.repository}" if target.private else ""
     return (
-        "gleam export hex-tarball && \\\n"
+        f"{GLEAM_EXPORT} && \\\n"
         f'curl --fail-with-body -H "Authorization: {key}" -H "Content-Type: application/octet-stream" \\\n'
         f"  --data-binary @build/{target.package}-{target.version}.tar"
         f' "{target.url}/api{prefix}/publish?replace=false"'

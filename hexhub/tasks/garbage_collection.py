@@ -131,7 +131,7 @@ class GarbageCollector:
 
     async def _erase_removed_versions(self, plan: Plan) -> None:
         """A drill or a migration can store a removed object again, and a sweep leaves its versions."""
-        if (bucket := layers_of(self._storage).bucket) is None:
+        if (bucket := layers_of(self._storage).bucket) is None or not plan.garbage:
             return
         removed = await table_scans.read_in_thread(
             self._node.store,

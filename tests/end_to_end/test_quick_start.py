@@ -82,7 +82,7 @@ def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:
 
         machine.run(stop_one)
         status = machine.try_run("./scripts/cluster.sh status")
-        assert (status.code, bool(re.search("hex_hub3 +stopped", status.stdout))) == (0, True)
+        assert (status.code, bool(re.search("hex_hub2 +stopped", status.stdout))) == (0, True)
         machine.run(".venv/bin/hexhub org create other --admin mara")
 
         machine.run("PORT=4003 NODE_NAME=unrelated ./scripts/cluster.sh start --detach")

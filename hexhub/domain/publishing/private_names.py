@@ -22,6 +22,10 @@ PRIVATE = (
     "is private in {organization}; publish with `--organization {organization}`, or to make it "
     "public, ask an administrator to run `hexhub package allow hexpm/{name}`"
 )
+NEW_PUBLIC_PACKAGE = (
+    "{} is now a public package on this hub. If it should be private, ask an administrator to move "
+    "it to your organization"
+)
 CORRECTED_WITHIN = timedelta(days=30)
 
 
@@ -45,15 +49,12 @@ def find_warning(view: View, publisher: Actor, release: Release, *, is_new: bool
             )
         return None
     if is_new:
-        return (
-            f"{name} is now a public package on this hub. If it should be private, ask an "
-            "administrator to move it to your organization"
-        )
+        return NEW_PUBLIC_PACKAGE.format(name)
     for each in _organizations(view, publisher, name):
         if view.get(Package, each, name) is not None:
             return (
                 f"{name} {release.version} is public, although {each} has a private package of "
-                "that name. If that was a mistake, revert the release within an hour"
+                "that name. If that was a mistake, revert it within an hour, with --organization hexpm"
             )
     return None
 

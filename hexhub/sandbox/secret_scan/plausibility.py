@@ -46,7 +46,8 @@ def is_plausible(value: bytes, match: bytes, entropy: float) -> bool:
     if entropy > CHOSEN and _is_identifier(value):
         return False
     if entropy == SYMBOLIC:
-        is_random = _alternates(bytes(each for each in value if chr(each).isalnum()))
+        plain = bytes(each for each in value if chr(each).isalnum())
+        is_random = len(plain) >= len(value) / 3 and _alternates(plain)
         if not is_random or _SYNTAX.search(value) or not _SYMBOL.search(value):
             return False
     # Short and hexadecimal values cannot reach the generic threshold, however random they are.

@@ -51,7 +51,7 @@ async def test_a_publish_emails_the_owners_in_text_and_html(hub: TestHub, mailbo
     link = f"{hub.hub.url}/packages/acorn/1.0.0"
     assert link in mailbox.part(0, "plain")
     assert f'<a href="{link}">' in mailbox.part(0, "html")
-    assert "mix hex.publish --revert 1.0.0" in mailbox.part(0, "plain")
+    assert "mix hex.publish --revert 1.0.0 --organization hexpm" in mailbox.part(0, "plain")
 
 
 async def test_a_muted_notification_is_not_sent(hub: TestHub, mailbox: Mailbox) -> None:

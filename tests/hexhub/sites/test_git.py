@@ -19,7 +19,7 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves, removals, retention
 from hexhub.domain.projects import release_usage
-from hexhub.domain.rules import release_rules
+from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.formats.git import git_objects
 from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX
@@ -409,6 +409,9 @@ async def test_an_unverifiable_commit_never_passes(hub, mara):
 
 
 async def test_pages_pin_compatible_transitive_dependencies(hub, mara, monkeypatch):
+    await hub.hub.store.transact(
+        upstream_names.allow, OPERATOR, "hexpm", "base", "own", hub.hub.now()
+    )
     for name, version, needs in (
         *(("base", version, {}) for version in ("1.0.0", "1.1.0", "1.2.0-rc.1", "2.0.0")),
         ("middle", "1.0.0", {"base": "< 2.0.0"}),

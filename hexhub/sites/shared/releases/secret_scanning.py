@@ -42,9 +42,10 @@ class ScannedUpload:
             self._mode = publishing_rules.secret_scan(
                 view, repository, candidate.name, hub.access_settings.secret_scan
             )
+            self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
             if owner and validation.username(owner) is None:
                 self._mode = publishing_rules.secret_scan_for_owner(view, owner, self._mode)
-            self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
+                self._ignore += publishing_rules.get_rules(view, owner).secret_scan_ignore
         if self._ignore:
             scanned = None  # That scan ran before the package and its exemptions were known.
         self._scanned = scanned

@@ -228,7 +228,7 @@ def _publish(target: Target, tool: str) -> list[Step]:
         "Without it, run mix hex.publish package.",
         "rebar3": "rebar3 does not report a pending approval or secret scan findings, "
         "so check the package page afterward.",
-        "gleam": "Adjust the package name. Do not use gleam publish, which connects to hex.pm.",
+        "gleam": "Adjust the package name and version. Do not use gleam publish, which connects to hex.pm.",
     }
     publish = _step(
         target,

@@ -19,6 +19,7 @@ from hexhub.domain.accounts import bulk_revocation, organizations
 from hexhub.domain.auth import keys
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import networks
+from hexhub.domain.rules import upstream_names
 from hexhub.http.readers import supervisor
 from hexhub.http.readers.supervisor import Readers
 from tests.hexhub import hubs
@@ -91,6 +92,9 @@ async def test_readers_serve_a_release_as_soon_as_it_is_acknowledged(
     hub: TestHub, mara: Person
 ) -> None:
     key = mara.authorization or ""
+    await hub.hub.store.transact(
+        upstream_names.allow, OPERATOR, "hexpm", "birch", "own", hub.hub.now()
+    )
     async with wire(hub.url) as connection:
         for patch in range(12):
             for repository in (None, "acme"):

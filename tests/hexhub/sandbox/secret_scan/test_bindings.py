@@ -109,6 +109,7 @@ def test_most_random_passwords_with_symbols_are_found():
         "$argon2id$v=19$m=65536,t=3,p=4$c2FsdFNhbHQ5$R2dXk8ZpQ3vB7nM1",
         "https://v.io/Qx7K2maB3Zp9R4tcD5",
         "^(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9]).{8,64}$",
+        "~!@#$%^&*()_+-=[]{}|;:,.<>?",
         "user[password_confirmation]",
         "Shop.Vault.fetch!(:DbPassword2)",
     ],

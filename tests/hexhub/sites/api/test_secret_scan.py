@@ -11,9 +11,9 @@ import pytest
 
 from hexhub.domain.core import mail_queue
 from hexhub.domain.publishing import approvals
+from hexhub.domain.publishing.private_names import NEW_PUBLIC_PACKAGE
 from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.schema import AuditRecord, Mail
-from hexhub.sites.api.releases import NEW_PUBLIC_PACKAGE
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import only_public, private_and_public
