@@ -74,7 +74,7 @@ async def _find_reason(
     """A failed lookup precedes the rules. Without a reason, a client's copy may be the last one."""
     repository, name = archives.repository(call), wanted.name
     is_hosted = repository == PUBLIC and archives.is_hosted(call, name)
-    if not is_hosted and _is_denied(call, wanted, is_absent=is_absent):
+    if not is_hosted and _is_denied(call, wanted):
         return "is blocked by a deny rule"
     if not is_absent:
         return None
@@ -90,7 +90,7 @@ async def _find_reason(
     return None
 
 
-def _is_denied(call: Call, wanted: resource_path.Resource, *, is_absent: bool) -> bool:
+def _is_denied(call: Call, wanted: resource_path.Resource) -> bool:
     rules = call.hub.registry.filtered.rules.for_repository(archives.repository(call))
     if wanted.version:
         rule = rules.decisive(wanted.name, wanted.version)
@@ -101,8 +101,11 @@ def _is_denied(call: Call, wanted: resource_path.Resource, *, is_absent: bool) -
         for each in rules.rules
         if each.pattern.strip("*") and fnmatchcase(wanted.name.lower(), each.pattern.lower())
     ]
-    is_denied = any(each.kind == "deny" and (is_absent or not each.requirement) for each in named)
-    return is_denied and not any(each.kind == "allow" for each in named)
+    # The client's entry may list a denied version, and the hub has none to filter.
+    denied = [each for each in named if each.kind == "deny"]
+    if any("*" not in each.pattern for each in denied):
+        return True
+    return bool(denied) and not any(each.kind == "allow" for each in named)
 
 
 async def _was_removed(call: Call, wanted: resource_path.Resource) -> bool:

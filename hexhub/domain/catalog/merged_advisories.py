@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog.advisory_statements import FEED
 from hexhub.formats.repository import registry as wire
 from hexhub.schema import Advisory
 
@@ -35,8 +36,9 @@ def _covers(signed: wire.Advisory, imported: wire.Advisory) -> bool:
 
 
 def _readable_entry(row: Advisory, repository: str) -> wire.Advisory:
-    """The text of an advisory that also covers another repository may name a private package."""
+    """Anyone may be able to read the mirror, and only the feed's text is likely to be public."""
     entry = advisories.registry_entry(row)
-    if all(each.repository == repository for each in row.affected):
+    is_public = {each.source for each in row.migrated().statements} == {FEED}
+    if is_public and all(each.repository == repository for each in row.affected):
         return entry
     return replace(entry, summary=row.id, html_url=advisories.HTML_URL + row.id)

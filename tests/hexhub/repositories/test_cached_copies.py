@@ -49,8 +49,8 @@ async def test_a_rule_applies_although_the_lookup_fails(scene, monkeypatch, erro
     monkeypatch.setattr(scene.hub.hub.mirror, "tarball", fail)
     assert await replaced(scene) == (False, False)
     await scene.run("rules deny jason --version 1.0.0")
-    assert await replaced(scene) == (error is NotFound, True)
-    await scene.run("rules deny jason")
+    assert await replaced(scene) == (True, True)
+    await scene.run("rules allow j*")
     assert await replaced(scene) == (True, True)
 
 
@@ -77,9 +77,9 @@ async def test_the_merged_entry_follows_an_imported_advisory(scene):
         assert [entry.advisories[at].id for at in entry.releases[0].advisory_indexes] == expected
 
 
-async def test_the_merged_entry_omits_text_about_a_private_package(scene):
+async def test_the_merged_entry_omits_an_administrators_text(scene):
     file = scene.folder / "advisory.json"
-    file.write_text(json.dumps(record("A-1", "jason", "acme/billing", summary="Also in billing")))
+    file.write_text(json.dumps(record("A-1", "jason", summary="Also in billing")))
     await scene.run(f"advisory import {file}")
     (advisory,) = decode(await scene.hub.nobody.get("/repo/packages/jason")).advisories
     assert advisory.summary == "A-1"
