@@ -72,6 +72,8 @@ class NodeState:
         """Whether a restored hub is still waiting for a response of its original."""
         self.is_catching_up = False
         """Whether this voter has a leader, but has not been in sync since it started."""
+        self.unchecked_locations: set[str] = set()
+        """The locations that have not responded since this node started empty."""
         self.join_error = ""
         """Why the last attempt to follow CLUSTER_JOIN failed."""
         self.joining = asyncio.Lock()

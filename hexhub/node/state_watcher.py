@@ -55,8 +55,6 @@ class StateWatcher:
         # mDNS and the local checkout also find unrelated hubs.
         self._has_listed_peers = config.cluster_discovery_type != "mdns"
         self._is_started = False
-        self._unchecked: set[str] = set()
-        """The locations that have not responded since this node started empty."""
         self._first_query_at: float | None = None
         self._next_query_at = 0.0
         self._is_replica = config.cluster_role == "replica"
@@ -82,10 +80,10 @@ class StateWatcher:
         """Also read the ownership markers, which other tasks do later."""
         hub = self._hub
         if self._is_unused():
-            self._unchecked = set(takeovers.locations(hub))
+            self._state.unchecked_locations = set(takeovers.locations(hub))
         may_be_replaced = any(each.replica for each in hub.node.members()) and not hub.node.replica
         is_copy = self._state.is_copy or copied_tables.awaits_takeover(hub.node)
-        if self._unchecked or may_be_replaced or is_copy:
+        if self._state.unchecked_locations or may_be_replaced or is_copy:
             with suppress(HubError, OSError, TimeoutError):
                 async with asyncio.timeout(STARTUP_WAIT_S):
                     await hub.files.collector.ownership.refresh()
@@ -228,12 +226,12 @@ class StateWatcher:
             ):
                 return self._evidence("location", location)
             if status.state != "unknown":
-                self._unchecked.discard(location)
+                self._state.unchecked_locations.discard(location)
         return None
 
     def _is_new(self, location: str) -> bool:
         """A file that was cached before a slow location responded does not make this a used hub."""
-        if location not in self._unchecked or not self._is_alone():
+        if location not in self._state.unchecked_locations or not self._is_alone():
             return self._is_unused()
         with self._hub.store.view() as view:
             return not empty_node.has_client_data(view) and self._began_by_default()

@@ -214,14 +214,13 @@ async def test_backups_that_respond_late_are_still_evidence(tmp_path, monkeypatc
         assert (await first("backup", "run")).code == 0
     async with operated(tmp_path / "second", **shared) as second:
         hub = second.hub.hub
-        watcher = StateWatcher(hub, settings_of(second.hub))
         with monkeypatch.context() as slow:
             slow.setattr(hub.backups, "read_ownership", AsyncMock(side_effect=TimeoutError))
-            await watcher.check_at_startup()
+            await StateWatcher(hub, settings_of(second.hub)).check_at_startup()
         assert hub.state.is_active
         assert (await second("notice", "set", "Used")).code == 0
         await hub.backups.read_ownership(hub.backup_source())
-        await watcher.check()
+        await run_task(second.hub, "node_state")
         assert hub.state.current.name == "unjoined"
 
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from cluster import DiskReadOnly
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
@@ -37,7 +40,10 @@ async def read_page(
             page.match.suggestions += found.suggestions
             page.match.warnings += found.warnings
     unable = sorted({each.member for each in hub.health.verdict.failures if each.work == WRITE})
+    with suppress(DiskReadOnly):  # a single node has no verdict
+        if not unable and not hub.node.settings.takes_writes():
+            unable = [hub.node.settings.name]
     if unable and not after:
-        who = ", ".join(unable) if hub_wide else "a node"
+        who = ", ".join(unable) if hub_wide or viewer.is_unrestricted else "a node"
         page.match.warn(f"Recent downloads from {who} are missing until its disk accepts writes")
     return page
