@@ -73,8 +73,7 @@ def move(
         if id in former_publishers:
             items.append(("publisher", former_publishers[id], moved))
     rules = deny_rules(tx, repository, name, target)
-    for rule in rules:
-        release_rules.remove(tx, origin, rule.id, now, repository)
+    for rule in rules:  # the original still stops the cached copies of projects that name it
         if tx.get(Rule, target, rule.id) is None:  # a prune must spare the target's own rule
             release_rules.add(tx, origin, replace(rule, repository=target, created_at=now))
             items.append(("rule", (repository, rule.id), (target, rule.id)))

@@ -83,3 +83,9 @@ async def test_the_merged_entry_omits_an_administrators_text(scene):
     await scene.run(f"advisory import {file}")
     (advisory,) = decode(await scene.hub.nobody.get("/repo/packages/jason")).advisories
     assert advisory.summary == "A-1"
+
+
+async def test_a_move_does_not_unblock_the_old_location(scene):
+    await scene.run("rules deny acme/billing")
+    await scene.run("package move acme/billing zenith")
+    assert await replaced(scene, "billing", "/repos/acme") == (True, True)
