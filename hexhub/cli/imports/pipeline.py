@@ -53,7 +53,15 @@ ADVISORY_MISSING = (
 )
 PUBLIC_COPY = (
     "name: exists at the upstream with the same files, which its dependents use instead, so no "
-    "action is needed; to import it as a fork anyway: hexhub package allow {}/{}"
+    "action is needed; a fork would conflict with the public package, but is possible with: hexhub package allow {}/{}"
+)
+NAMESAKE = (
+    "would install the upstream's {} instead of the source's: resolve that conflict, and run this "
+    "again"
+)
+UNCHECKED = (
+    "the upstream was unavailable, so an imported package may hide one of its packages: "
+    "when it is back, run `hexhub package clashes`"
 )
 LIMITED = (
     "a hub before 0.4.0 cannot report dependency repositories, retirement reasons, owners or "
@@ -105,7 +113,7 @@ class Pipeline:
             )
             return
         await check.run(self._source, names, self._target, self._report)
-        if self._roles is not None and await self._source.signed_repository() in (None, PUBLIC):
+        if self._roles is None or await self._source.signed_repository() in (None, PUBLIC):
             self._copies = PublicCopies(self._source, self._target, names)
         await self._import_accounts()
         if self._facts:
@@ -187,6 +195,11 @@ class Pipeline:
             for id in {id for each in found for id in each.advisories} - hub.advisories:
                 self._report.tolerate(f"advisory {id} of {name}", ADVISORY_MISSING)
         absent = await check_dependencies(self._source, self._target, self._report, name, found)
+        conflicts = self._copies.conflicts(found)
+        if conflicts and self._roles is None and not hub.releases:
+            self._report.skipped[name] = NAMESAKE.format(", ".join(sorted(conflicts)))
+            return
+        absent |= conflicts
         releases = {each.version: self._localize(name, each, absent) for each in found}
         for each in found:
             if each.outer != releases[each.version].outer:
@@ -464,6 +477,7 @@ class Pipeline:
         self._report.counts[f"{kind} {response['state']}"] += 1
         if response.get("clash") == "unchecked":
             self._report.counts["names that could not be looked up at the upstream"] += 1
+            self._report.warnings["unchecked names"] = UNCHECKED
         if response.get("warnings"):
             self._report.warnings[label] = "; ".join(response["warnings"])
         return True

@@ -19,13 +19,15 @@ class PublicCopies:
         self._target = target
         self._unchecked = set(names)
         self._copies: set[str] = set()
+        self._refused: set[str] = set()
 
     async def includes(self, name: str) -> bool:
         """Whether the upstream has every release of this package, with the same checksum."""
         if name in self._unchecked:
-            if upstream := (await self._target.read(name)).upstream_checksums:
+            if (upstream := (await self._target.read(name)).upstream_checksums) is not None:
+                self._refused.add(name)
                 with suppress(Malformed):  # the import of that package reports it
-                    own = {each.outer for each in await self._source.releases(name)}
+                    own = {each.outer for each in await self._source.releases(name) if each.outer}
                     if own and own <= upstream:
                         self._copies.add(name)
             self._unchecked.discard(name)
@@ -38,3 +40,8 @@ class PublicCopies:
             for name, place in release.dependencies.items()
         }
         return replace(release, dependencies=dependencies)
+
+    def conflicts(self, releases: list[SourceRelease]) -> set[str]:
+        """Return the redirected releases' dependencies that only share an upstream package's name."""
+        own = (name for each in releases for name, at in each.dependencies.items() if at == OWN)
+        return self._refused.intersection(own)

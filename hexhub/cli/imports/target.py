@@ -68,8 +68,8 @@ class HubPackage(msgspec.Struct, frozen=True):
     facts: PackageFacts | None = None
     """The facts of the newest package export that the hub has imported."""
     advisories: frozenset[str] = frozenset()
-    upstream_checksums: frozenset[str] = frozenset()
-    """The tarballs of the upstream package whose name prevents this one's import."""
+    upstream_checksums: frozenset[str] | None = None
+    """The known tarballs of the upstream package whose name prevents this one's import."""
     limited: bool = False
     """Whether a hub before 0.4.0 reported it. Owners and changes then predate this import."""
 
@@ -111,16 +111,20 @@ class Target:
         rows = await self._request("GET", f"/orgs/{quote_segment(self.repository)}/members")
         return {row["username"]: row["role"] for row in rows}
 
-    async def package_names(self, *, everywhere: bool = False) -> set[str]:
-        """Return the packages of the repository, or of all repositories."""
-        query = {} if everywhere else {"repository": self.repository}
+    async def package_names(self) -> set[str]:
+        """Return the packages of the repository."""
+        return {name for _, name in await self.list_packages(self.repository)}
+
+    async def list_packages(self, repository: str | None = None) -> set[tuple[str, str]]:
+        """Return the repository and name of each package in one repository, or in all."""
+        query = {"repository": repository} if repository else {}
         try:
             rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
         except Failed as error:
             if not is_unknown_route(error):  # the first release has no such list
                 raise
             return set()
-        return {row["name"] for row in rows}
+        return {(row["repository"], row["name"]) for row in rows}
 
     async def advisory_packages(self) -> dict[str, list[str]]:
         """Return `REPOSITORY/NAME` of the packages of each stored advisory, by ID."""

@@ -34,12 +34,34 @@ class TargetCheck:
             await _check_public(source, names, target)
         elif not self.is_renamed and signed is not None and signed != target.repository:
             await _check_other_name(source, names, target, report, signed)
+        if target.repository != PUBLIC:
+            await _report_public_copies(source, names, Target(target.options, PUBLIC), report)
+
+
+async def _report_public_copies(
+    source: Source, names: list[str], public: Target, report: ImportReport
+) -> None:
+    for name in sorted(await public.package_names() & set(names)):
+        if await _has_copy(source, name, public):
+            report.tolerate(
+                f"{PUBLIC}/{name}",
+                "is a public copy. If it should be private, run "
+                f"`hexhub package remove {PUBLIC}/{name} --reason 'Now private'`",
+            )
 
 
 async def _check_public(source: Source, names: list[str], target: Target) -> None:
     """A private server's only repository is often named hexpm, so that name proves nothing."""
     new = set(names) - await target.package_names()
-    if private := sorted(new & await target.package_names(everywhere=True)):
+    listed = set(names)
+    private = [
+        name
+        for repository, name in sorted(await target.list_packages())
+        if repository != PUBLIC
+        and name in listed
+        and (name in new or await _has_copy(source, name, Target(target.options, repository)))
+    ]
+    if private:
         raise repository_required(f"the hub has private packages named {abbreviate(private)}")
     if await source.needs_credentials() and not await _was_imported(source, names, target):
         raise repository_required("the source serves its packages only with a key")
@@ -73,9 +95,16 @@ async def _was_imported(source: Source, names: list[str], target: Target) -> boo
     if 2 * len(shared) <= len(names):  # a few packages may have been moved here
         return False
     for name in shared:
-        hub = await target.read(name)
-        with suppress(Malformed):  # the import reports it
-            for release in await source.releases(name):
-                if comparison.is_same_release(release, hub.releases.get(release.version)):
-                    return True
+        if await _has_copy(source, name, target):
+            return True
+    return False
+
+
+async def _has_copy(source: Source, name: str, target: Target) -> bool:
+    hub = await target.read(name)
+    with suppress(Malformed):  # the import reports it
+        return any(
+            comparison.is_same_release(each, hub.releases.get(each.version))
+            for each in await source.releases(name)
+        )
     return False

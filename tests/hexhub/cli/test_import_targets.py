@@ -75,3 +75,28 @@ async def test_a_registry_without_its_lists_is_unverified(scene, source):
         (folder / name).unlink()
     output = await scene.node("import", "static", str(folder), "--repository=acme", "--user=mara")
     assert (output.code, "may be incomplete" in output.out) == (10, True)
+
+
+async def test_a_corrected_import_names_the_public_copy(scene, source):
+    assert (await run(scene, source)).code == 0
+    assert "package remove hexpm/shop" in (await run(scene, source, "--repository=acme")).out
+    source.add(package("shop", "1.1.0"))
+    assert (await run(scene, source)).code == 2
+    assert await scene.fetch("hexpm/shop", version="1.1.0") == 404
+
+
+async def test_a_public_dependent_waits_for_its_conflicting_dependency(scene, source):
+    source.add(package("jason", text="in-house"))
+    assert "would install the upstream's jason" in (await run(scene, source)).out
+    assert await scene.fetch("hexpm/shop") == 404
+    await scene.run("package allow hexpm/jason")
+    assert (await run(scene, source)).code == 0
+
+
+async def test_a_working_dependency_is_not_pointed_at_a_refused_package(scene, source):
+    source.add((await scene.mara.get("/tarballs/jason-1.0.0.tar")).body)
+    await run(scene, source, "--repository=acme")
+    source.add(package("jason", "1.0.1", text="patched"))
+    assert (await run(scene, source, "--repository=acme")).code == 10
+    with scene.hub.hub.store.view() as view:
+        assert view.get(Release, "acme", "shop", "1.0.0").required == ("hexpm/jason",)

@@ -15,7 +15,7 @@ from hexhub.domain.publishing import import_history, imported_facts, imports, re
 from hexhub.errors import HubError
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, AllowedName, Owner, Package, Release
+from hexhub.schema import AllowedName, Owner, Package, Release
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.operator.imports.importing import (
@@ -36,7 +36,7 @@ routes = Routes(operator_pipeline)
     returns="""{owners: {'*': str}, releases: {'*': {outer: str, inner: str,
     dependencies: {'*': str}, retired: bool, reason: str|null, message: str|null,
     docs: str|null, blocked: bool}}, facts: object|null, advisories: [str],
-    upstream_checksums: [str],
+    upstream_checksums~: [str],
     missing_objects: [str], changes: {moved_to: str|null, reverted: [str],
     published: [str], retirements: [str], docs: [str], owners: [str], imported_owners: [str],
     transferred: bool, stand_in: str|null}}""",
@@ -47,7 +47,7 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
 
     `missing_objects` has the checksums of its tarballs and docs that are missing or damaged.
     `facts` are those of the newest imported package export. `upstream_checksums` has the tarballs
-    of an upstream package whose name prevents the import.
+    of an upstream package whose name prevents the import, as far as they are known.
     """
     value = await asyncio.to_thread(
         _read, call.hub.store, target_repository(call), package, call.now
@@ -63,22 +63,25 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
         batch = checksums[start : start + LOOKUPS_AT_ONCE]
         stored = await asyncio.gather(*(is_stored(call, bytes.fromhex(each)) for each in batch))
         missing += [each for each, found in zip(batch, stored, strict=True) if not found]
-    upstream = [] if value["releases"] else await _upstream_checksums(call, package)
-    return value | {"missing_objects": missing, "upstream_checksums": upstream}
+    upstream = None if value["releases"] else await _upstream_checksums(call, package)
+    conflict = {} if upstream is None else {"upstream_checksums": upstream}
+    return value | {"missing_objects": missing} | conflict
 
 
-async def _upstream_checksums(call: Call, name: str) -> list[str]:
+async def _upstream_checksums(call: Call, name: str) -> list[str] | None:
     mirror, repository = call.hub.mirror, target_repository(call)
     with call.hub.store.view() as view:
-        if mirror is None or repository == PUBLIC or view.get(AllowedName, name, repository):
-            return []
-    with suppress(HubError):  # the upload then reports the conflict
+        if mirror is None or view.get(AllowedName, name, repository):
+            return None
+    with suppress(HubError):
         await mirror.entries("names")
-        if await mirror.names.check_collision(name) == "exists":  # so the name is not private
-            _, known = await mirror.releases.package(name, trust_lists=True)
-            return [
-                each.outer_checksum.hex() for each in known.releases.values() if each.outer_checksum
-            ]
+    if await mirror.names.check_collision(name) != "exists":  # a private name is never requested
+        return None
+    with suppress(HubError):
+        _, known = await mirror.releases.package(name, trust_lists=True)
+        return [
+            each.outer_checksum.hex() for each in known.releases.values() if each.outer_checksum
+        ]
     return []
 
 
