@@ -58,7 +58,7 @@ def test_mix_prints_the_documented_fetch_errors(node, target, machine):
     machine.run("mix deps.get && rm -r deps ~/.hex/packages")
     node.command("rules", "deny", "my_package", "--repository", "acme")
     try:
-        check(machine, "mix deps.get", "Unknown package version my_package")
+        check(machine, "mix deps.get", "Unknown package version my_package 1.0.0 in lockfile")
     finally:
         node.command("rules", "remove", "deny my_package", "--repository", "acme")
     machine.run("mix deps.get && rm -r deps ~/.hex/packages")

@@ -53,7 +53,8 @@ ADVISORY_MISSING = (
 )
 PUBLIC_COPY = (
     "name: exists at the upstream with the same files, which its dependents use instead, so no "
-    "action is needed; a fork would conflict with the public package, but is possible with: hexhub package allow {}/{}"
+    "action is needed; a fork would conflict with the public package, but is possible with: "
+    "hexhub package allow {}/{}"
 )
 NAMESAKE = (
     "would install the upstream's {} instead of the source's: resolve that conflict, and run this "

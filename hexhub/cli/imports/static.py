@@ -202,9 +202,8 @@ class StaticRegistry(_Directory):
         try:
             payload = self._read_signed(self._folder / "names")
             if payload is None and not (self._folder / "versions").exists():
-                raise Malformed(
-                    "is missing, so the directory may be incomplete: copy or export it again"
-                )
+                text = "is missing, so the directory may be incomplete: copy or export it again"
+                self._report.tolerate("names", text)
             listed = registry.decode_names(payload).packages if payload else ()
             for name in {entry.name for entry in listed} - self._names:
                 skipped[f"packages/{name}"] = "the registry lists it, but the file is missing"

@@ -69,12 +69,13 @@ async def test_an_unchecked_import_is_not_replaced_by_an_older_namesake(scene, s
     assert "shop" in (await scene.run("package clashes")).out
 
 
-async def test_a_registry_without_its_lists_is_unverified(scene, source):
+async def test_a_registry_without_its_lists_is_reported(scene, source):
     folder = source.build().write(scene.folder / "registry")
     for name in ("names", "versions"):
         (folder / name).unlink()
     output = await scene.node("import", "static", str(folder), "--repository=acme", "--user=mara")
-    assert (output.code, "may be incomplete" in output.out) == (10, True)
+    assert (output.code, "may be incomplete" in output.out) == (0, True)
+    assert "no differences" not in output.out
 
 
 async def test_a_corrected_import_names_the_public_copy(scene, source):
