@@ -102,7 +102,8 @@ def test_the_proxy_starts_without_a_node_and_finds_its_replacement(shell):
             shell(*section("Replace a lost volume with Compose"))
         assert not fetches.failures
         fetched = "docker compose logs hub2 | grep /tarballs/oak"
-        shell.until(f"curl -s localhost:4000/tarballs/oak-9.0.0.tar; {fetched}")
+        # Package affinity sends each name to one node.
+        shell.until(f"curl -s 'localhost:4000/tarballs/oak[1-30]-9.0.0.tar'; {fetched}")
     finally:
         shell("docker rm --force occupant")
 
