@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import io
 import tarfile
-from fnmatch import fnmatchcase
 from functools import cache
 from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.rules.release_rules import matches_name
 from hexhub.errors import HubError, NotFound, RefusedByRule
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http import client_workarounds, responses
@@ -97,9 +97,7 @@ def _is_denied(call: Call, wanted: resource_path.Resource) -> bool:
         return rule is not None and rule.kind == "deny"
     # In allowlist mode, an unknown name must remain a 404.
     named = [
-        each
-        for each in rules.rules
-        if each.pattern.strip("*") and fnmatchcase(wanted.name.lower(), each.pattern.lower())
+        each for each in rules.rules if each.pattern.strip("*") and matches_name(each, wanted.name)
     ]
     # The client's entry may list a denied version, and the hub has none to filter.
     denied = [each for each in named if each.kind == "deny"]

@@ -89,3 +89,10 @@ async def test_a_move_does_not_unblock_the_old_location(scene):
     await scene.run("rules deny acme/billing")
     await scene.run("package move acme/billing zenith")
     assert await replaced(scene, "billing", "/repos/acme") == (True, True)
+
+
+async def test_an_allow_rule_in_another_letter_case_does_not_retain_a_cached_copy(scene):
+    await scene.mara.delete("/api/repos/acme/packages/billing/releases/1.0.0")
+    await scene.run("rules deny acme/bill*")
+    await scene.run("rules allow acme/Billing")
+    assert await replaced(scene, "billing", "/repos/acme") == (True, True)
