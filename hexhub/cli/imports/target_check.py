@@ -52,11 +52,11 @@ async def _report_public_copies(
 
 async def _check_public(source: Source, names: list[str], target: Target) -> None:
     """A private server's only repository is often named hexpm, so that name proves nothing."""
-    new = set(names) - await target.package_names()
-    listed = set(names)
+    listed, stored = set(names), await target.list_packages()
+    new = {name for name in listed if (target.repository, name) not in stored}
     private = [
         name
-        for repository, name in sorted(await target.list_packages())
+        for repository, name in sorted(stored)
         if repository != PUBLIC
         and name in listed
         and (name in new or await _has_copy(source, name, Target(target.options, repository)))
