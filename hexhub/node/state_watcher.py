@@ -40,7 +40,7 @@ ORIGINAL_INTERVAL_S = 10.0
 
 
 class HubAnnouncement(msgspec.Struct, frozen=True):
-    """What a hub states to nodes of other clusters that have its secret."""
+    """The state that a hub announces to nodes of other clusters that have its secret."""
 
     is_in_use: bool = False
     taken_over_at: datetime | None = None
