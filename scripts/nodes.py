@@ -301,14 +301,18 @@ def status(*, as_json: bool) -> int:
 
 def _stopped_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
     """Stopped or killed nodes of this checkout that a running cluster still lists as members."""
+    members = [member for cluster in clusters for member in cluster.get("members", [])]
+    running = {node.name for node in nodes(HOME)}
+    hosts = {each["name"]: (each.get("address") or "").rpartition(":")[0] for each in members}
+    own_hosts = {hosts[name] for name in running if hosts.get(name)}
+    # Peers report a member as reachable for a few seconds after it has stopped.
     named = {
-        member["name"]
-        for cluster in clusters
-        for member in cluster.get("members", [])
-        if not member["reachable"]
+        each["name"]
+        for each in members
+        if not each["reachable"] or hosts[each["name"]] in own_hosts
     }
     # A node that stops cleanly withdraws its registration.
-    unregistered = named - {node.name for node in nodes(HOME)}
+    unregistered = named - running
     found = {name: RunningNode(name, 0, "", 0, "", str(HOME / name)) for name in unregistered}
     found |= {node.name: node for node in list_crashed(HOME) if node.name in named}
     return [node for node in found.values() if Path(node.data_dir).is_dir()]

@@ -88,3 +88,18 @@ async def test_a_node_that_serves_tls_is_healthy(tmp_path):
         assert await asyncio.to_thread(nodes._health, node) == "healthy"
     finally:
         await server.close()
+
+
+@pytest.mark.parametrize(("host", "is_listed"), [("127.0.0.1", True), ("10.0.0.2", False)])
+def test_a_local_member_is_listed_as_stopped_before_its_peers_notice(
+    seen, monkeypatch, tmp_path, capsys, host, is_listed
+):
+    monkeypatch.setattr(nodes, "HOME", tmp_path)
+    monkeypatch.setattr(nodes, "list_crashed", lambda home: [])
+    seen["members"] = [
+        _member("a", reachable=True) | {"address": "127.0.0.1:5000"},
+        _member("b", reachable=True) | {"address": f"{host}:5001"},
+    ]
+    assert nodes.status(as_json=False) == 0
+    rows = [line.split()[:2] for line in capsys.readouterr().out.splitlines()]
+    assert (["b", "stopped"] in rows) == is_listed
