@@ -13,7 +13,6 @@ from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.rules.release_rules import matches_name
 from hexhub.errors import HubError, NotFound, RefusedByRule
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http import client_workarounds, responses
@@ -95,15 +94,10 @@ def _is_denied(call: Call, wanted: resource_path.Resource) -> bool:
     if wanted.version:
         rule = rules.decisive(wanted.name, wanted.version)
         return rule is not None and rule.kind == "deny"
-    # In allowlist mode, an unknown name must remain a 404.
-    named = [
-        each for each in rules.rules if each.pattern.strip("*") and matches_name(each, wanted.name)
-    ]
     # The client's entry may list a denied version, and the hub has none to filter.
-    denied = [each for each in named if each.kind == "deny"]
-    if any("*" not in each.pattern for each in denied):
-        return True
-    return bool(denied) and not any(each.kind == "allow" for each in named)
+    denying = rules.denying_any_version(wanted.name)
+    # In allowlist mode, an unknown name must remain a 404.
+    return any(each.pattern.strip("*") for each in denying)
 
 
 async def _was_removed(call: Call, wanted: resource_path.Resource) -> bool:

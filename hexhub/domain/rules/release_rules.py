@@ -135,6 +135,16 @@ class RuleSet:
         matching = [rule for rule in self._named if matches(rule, name, version)]
         return max(matching, key=_rank, default=None)
 
+    def denying_any_version(self, name: str) -> list[Rule]:
+        """Return a package's `deny` rules that no `allow` rule for all versions overrides."""
+        rules = [rule for rule in self._named if matches_name(rule, name)]
+        grants = [rule for rule in rules if rule.kind == "allow" and rule.requirement is None]
+        return [
+            rule
+            for rule in rules
+            if rule.kind == "deny" and all(_rank(rule) > _rank(grant) for grant in grants)
+        ]
+
 
 def _rank(rule: Rule) -> tuple[bool, bool, int, bool]:
     """Rank a rule by specificity. `deny` wins a tie."""

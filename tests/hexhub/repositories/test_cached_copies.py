@@ -96,3 +96,14 @@ async def test_an_allow_rule_in_another_letter_case_does_not_retain_a_cached_cop
     await scene.run("rules deny acme/bill*")
     await scene.run("rules allow acme/Billing")
     assert await replaced(scene, "billing", "/repos/acme") == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("allowed", "is_replaced"),
+    [("b*", True), ("billing --version 2.0.0", True), ("billi*", False), ("billing", False)],
+)
+async def test_only_an_overriding_allow_rule_retains_a_cached_copy(scene, allowed, is_replaced):
+    await scene.mara.delete("/api/repos/acme/packages/billing/releases/1.0.0")
+    await scene.run("rules deny acme/bill*")
+    await scene.run(f"rules allow acme/{allowed}")
+    assert await replaced(scene, "billing", "/repos/acme") == (is_replaced, is_replaced)
