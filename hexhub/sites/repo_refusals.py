@@ -6,6 +6,7 @@ install the release and succeed. Every other client receives the error.
 
 from __future__ import annotations
 
+import asyncio
 import io
 import tarfile
 from functools import cache
@@ -39,7 +40,7 @@ async def replace_cached_copy(call: Call, error: HubError) -> StreamResponse | N
     if wanted.version:  # rebar3 overwrites its copy, and fails to unpack it
         return Response(body=_invalid_tarball(), headers=HEADERS | {"ETag": '"blocked"'})
     entry = wire.encode_package(wire.RegistryPackage(wanted.name, archives.repository(call)))
-    signed = signing.sign(entry, call.hub.keys.registry.private)
+    signed = await asyncio.to_thread(signing.sign, entry, call.hub.keys.registry.private)
     return Response(body=signed.body, headers=HEADERS | {"ETag": signed.etag})
 
 
@@ -73,8 +74,10 @@ async def _find_reason(
     """A failed lookup precedes the rules. Without a reason, a client's copy may be the last one."""
     repository, name = archives.repository(call), wanted.name
     is_hosted = repository == PUBLIC and archives.is_hosted(call, name)
-    if not is_hosted and _is_denied(call, wanted):
-        return "is blocked by a deny rule"
+    if not is_hosted and _is_denied(call, wanted, is_absent=is_absent):
+        if is_absent or wanted.version:
+            return "is blocked by a deny rule"
+        return "cannot be looked up now, and a deny rule may block its cached versions"
     if not is_absent:
         return None
     if await _was_removed(call, wanted):
@@ -89,7 +92,7 @@ async def _find_reason(
     return None
 
 
-def _is_denied(call: Call, wanted: resource_path.Resource) -> bool:
+def _is_denied(call: Call, wanted: resource_path.Resource, *, is_absent: bool) -> bool:
     rules = call.hub.registry.filtered.rules.for_repository(archives.repository(call))
     if wanted.version:
         rule = rules.decisive(wanted.name, wanted.version)
@@ -97,7 +100,7 @@ def _is_denied(call: Call, wanted: resource_path.Resource) -> bool:
     # The client's entry may list a denied version, and the hub has none to filter.
     denying = rules.denying_any_version(wanted.name)
     # In allowlist mode, an unknown name must remain a 404.
-    return any(each.pattern.strip("*") for each in denying)
+    return any(not is_absent or each.pattern.strip("*") for each in denying)
 
 
 async def _was_removed(call: Call, wanted: resource_path.Resource) -> bool:

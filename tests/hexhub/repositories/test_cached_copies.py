@@ -107,3 +107,20 @@ async def test_only_an_overriding_allow_rule_retains_a_cached_copy(scene, allowe
     await scene.run("rules deny acme/bill*")
     await scene.run(f"rules allow acme/{allowed}")
     assert await replaced(scene, "billing", "/repos/acme") == (is_replaced, is_replaced)
+
+
+@pytest.mark.parametrize(("error", "status"), [(NotFound, 404), (Unavailable, 200)])
+async def test_an_allowlist_applies_during_an_outage(scene, monkeypatch, error, status):
+    async def fail(*arguments, **options):
+        raise error("no such file")
+
+    await scene.run("mirror evict jason")
+    await scene.run("rules deny *")
+    monkeypatch.setattr(scene.hub.hub.mirror.releases, "package", fail)
+    entry = await scene.mara.get("/repo/packages/jason", User_Agent=AGENT)
+    assert entry.status == status
+    if status == 200:
+        assert not decode(entry).releases
+        assert "cannot be looked up" in entry.headers["x-hex-message"]
+    await scene.run("rules allow jason")
+    assert await replaced(scene) == (False, False)
