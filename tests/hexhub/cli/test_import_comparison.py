@@ -558,3 +558,20 @@ async def test_a_private_source_needs_a_repository(scene):
         assert not scene.rows(Release, "undisclosed")
     await scene.hub()
     assert scene.rows(Release, "undisclosed")
+
+
+async def test_an_inactive_phoenix_owner_is_only_a_warning(scene):
+    scene.repository, name = "hexpm", f"public{next(serial)}"
+    user = {"username": "former", "email": "former@example.org", "deactivated_at": "2024-01-01"}
+    tables = {
+        "users.json": [user],
+        "owners.json": [{"package_name": name, "username": "former", "level": "full"}],
+        "releases.json": [{"package_name": name, "version": "1.0.0"}],
+        "manifest.json": {},
+    }
+    files = {table: json.dumps(rows).encode() for table, rows in tables.items()}
+    path = phoenix_backup(scene.folder / "a", files | {f"packages/{name}-1.0.0.tar": package(name)})
+    code, report = await scene.run("phoenix", str(path))
+    assert code == 0
+    assert "is not imported, because the user is inactive" in report["warnings"].values()
+    assert "former" not in [each.username for each in scene.rows(Owner, name)]

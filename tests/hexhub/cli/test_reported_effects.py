@@ -414,3 +414,21 @@ async def test_the_download_history_names_a_member_that_cannot_record(scene):
     ]
     page = await download_history.read_page(hub, viewers.UNRESTRICTED, Filter(), "", hub_wide=True)
     assert "downloads from hub2 are missing" in page.match.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("claims", "warns"), [("ref=a", False), ("ref=a --claim ref=b", True), ("ref=v*", True)]
+)
+async def test_a_repeated_claim_or_a_wildcard_causes_a_warning(scene, claims, warns):
+    added = await scene.run(f"publisher add acme/billing --claim repository=a/b --claim {claims}")
+    assert ("is not a wildcard" in added.err) == warns
+
+
+@pytest.mark.parametrize("has_secrets", [True, False])
+async def test_verifying_a_backup_reports_an_unused_passphrase(scene, has_secrets):
+    backup, passphrase = scene.folder / "hub.tar.gz", scene.folder / "passphrase"
+    passphrase.write_text("a sufficiently long passphrase\n")
+    option = f"--passphrase-file {passphrase}"
+    await scene.run(f"backup create {backup} {option if has_secrets else '--without-secrets'}")
+    verified = await scene.run(f"backup verify {backup} {option}")
+    assert ("has no secrets" in verified.err) != has_secrets

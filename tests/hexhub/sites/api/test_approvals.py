@@ -367,3 +367,15 @@ async def test_a_package_that_moves_to_a_user_retains_the_required_approvals(hub
     await hub.hub.jobs.operations.run(package_moves.move, OPERATOR, "acme", "moved", "hexpm", now())
     with store.view() as view:
         assert publishing_rules.approvals(view, "hexpm", "moved") == 1
+
+
+@private_and_public
+async def test_reverting_a_staged_replacement_reports_the_published_release(mara, core):
+    release = f"{core.api}/releases/1.0.0"
+    body = package("core", "1.0.0", description="A replacement")
+    staged = await mara.request("POST", f"{core.api}/releases?replace=true", data=body)
+    assert staged.value["status"] == "staged"
+    assert "only the staged replacement" in (await mara.delete(release)).headers["x-hex-message"]
+    assert (await mara.get(release)).status == 200
+    assert "x-hex-message" not in (await mara.delete(release)).headers
+    assert (await mara.get(release)).status == 404
