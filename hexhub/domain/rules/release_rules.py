@@ -79,7 +79,7 @@ class RuleSet:
 
     def automatic(self, name: str) -> list[Rule]:
         """Return the cooldown, retired, advisory and license rules that match a package."""
-        return [rule for rule in self._automatic if matches_name(rule, name)]
+        return [rule for rule in self._automatic if _matches_name(rule, name)]
 
     def filter_index(self, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
         """Remove denied releases from the per-package entries of `names` or `versions`.
@@ -104,7 +104,7 @@ class RuleSet:
         return filtered
 
     def _filter_names(self, name: str, entry: bytes) -> bytes | None:
-        rules = [rule for rule in self._named if matches_name(rule, name)]
+        rules = [rule for rule in self._named if _matches_name(rule, name)]
         whole = max((rule for rule in rules if rule.requirement is None), key=_rank, default=None)
         some = any(rule.kind == "allow" and rule.requirement is not None for rule in rules)
         return None if whole is not None and whole.kind == "deny" and not some else entry
@@ -137,7 +137,7 @@ class RuleSet:
 
     def denying_any_version(self, name: str) -> list[Rule]:
         """Return a package's `deny` rules that no `allow` rule for all versions overrides."""
-        rules = [rule for rule in self._named if matches_name(rule, name)]
+        rules = [rule for rule in self._named if _matches_name(rule, name)]
         grants = [rule for rule in rules if rule.kind == "allow" and rule.requirement is None]
         return [
             rule
@@ -163,7 +163,7 @@ def names_exactly(rule: Rule, name: str) -> bool:
     return fnmatchcase(name, rule.pattern)
 
 
-def matches_name(rule: Rule, name: str) -> bool:
+def _matches_name(rule: Rule, name: str) -> bool:
     """A block ignores case. A grant must not, or it would cover a package that imitates a name."""
     if is_grant(rule):
         return names_exactly(rule, name)
@@ -172,7 +172,7 @@ def matches_name(rule: Rule, name: str) -> bool:
 
 def matches(rule: Rule, name: str, version: str) -> bool:
     """Whether a rule's pattern and requirement select a release."""
-    if not matches_name(rule, name):
+    if not _matches_name(rule, name):
         return False
     if rule.requirement is None:
         return True
