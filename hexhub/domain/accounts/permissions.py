@@ -40,8 +40,8 @@ MISSING = "missing authentication information"
 REVOKED_KEY = "API key revoked"
 NOT_AUTHORIZED = "key not authorized for this action"
 READS_ONLY = (
-    "this client has read-only access: sign in again and grant write access, "
-    "which needs two-factor authentication on the account"
+    "this client has read-only access: run `mix hex.user auth`, or your client's sign-in command, "
+    "and grant write access. That page sets up the required two-factor authentication"
 )
 NOT_ALLOWED = "account not authorized for this action"
 
@@ -473,7 +473,18 @@ def require_owner(view: View, actor: Actor, repository: str, package: str, level
         if not is_owner(view, actor, repository, package, level):
             if actor.organization and is_owner(view, actor, repository, package, "maintainer"):
                 raise Forbidden(organization_keys.NO_ADMINISTRATOR)
-            raise Forbidden(NOT_ALLOWED) if repository == PUBLIC else NotFound
+            if repository == PUBLIC:
+                raise Forbidden(NOT_ALLOWED)
+            # hex.pm returns 404 too. After a 403, Hex would replace the message with its own.
+            raise NotFound if actor.is_job else NotFound(role_required(repository, level))
         return
     if repository != PUBLIC and not has_role(view, actor, repository, ROLE_OF_LEVEL[level]):
-        raise Forbidden(NOT_ALLOWED)
+        raise Forbidden(role_required(repository, level))
+
+
+def role_required(organization: str, level: Level) -> str:
+    """Return the error for a member, who already knows that the organization exists."""
+    return (
+        f"{NOT_ALLOWED}: it requires the {ROLE_OF_LEVEL[level]} role in {organization}. "
+        f"Ask an administrator of {organization} for that role"
+    )

@@ -84,7 +84,7 @@ def find_pending(view: View, user_code: object, now: datetime) -> DeviceCode:
     for row in view.find(DeviceCode, "user_code", normalize_user_code(user_code)):
         if row.state == PENDING and row.expires_at > now:
             return row
-    raise NotFound("This code is invalid or has expired")
+    raise NotFound("This code is invalid or has expired. Run the command again for a new code.")
 
 
 def approve(

@@ -20,7 +20,7 @@ from hexhub.sites.web.common.form_pipelines import (
     form_pipeline,
     require_session,
 )
-from hexhub.sites.web.sign_in import client_documents
+from hexhub.sites.web.sign_in import client_documents, consent
 
 FIELDS = (
     "client_id",
@@ -124,22 +124,13 @@ async def show_consent(call: Call) -> StreamResponse:
             error="invalid_request",
             error_description=str(error),
         )
-    with call.hub.store.view() as view:
-        factor = two_factor.enabled(view, require_session(call)[0].username)
     return pages.page(
         "sign_in/authorize.html",
         forms_to=_origin(redirect_uri),
         client=client,
         redirect_uri=redirect_uri,
         fields={name: _parameter(call, name) for name in FIELDS},
-        choices=[
-            {
-                "scope": scope,
-                "meaning": scopes.describe(scope),
-                "possible": factor is not None or not scopes.allows_write([scope]),
-            }
-            for scope in wanted
-        ],
+        offer=consent.build_offer(call, wanted, _consent_page(call)),
     )
 
 

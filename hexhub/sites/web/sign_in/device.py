@@ -22,6 +22,7 @@ from hexhub.sites.web.common.form_pipelines import (
     form_text,
     require_session,
 )
+from hexhub.sites.web.sign_in import consent
 
 TOO_MANY = "Too many invalid codes. Try again later."
 
@@ -60,7 +61,11 @@ async def submit_code(call: Call) -> StreamResponse:
         row = _find_pending(call, code)
     except (NotFound, TooManyRequests) as error:
         return _form(call, code, str(error), 429 if isinstance(error, TooManyRequests) else 422)
-    return pages.redirect(f"/oauth/device/authorize?user_code={quote(row.user_code)}")
+    return pages.redirect(_consent_page(row))
+
+
+def _consent_page(row: DeviceCode) -> str:
+    return f"/oauth/device/authorize?user_code={quote(row.user_code)}"
 
 
 def _find_pending(call: Call, code: object) -> DeviceCode:
@@ -88,7 +93,6 @@ def _consent(
     call: Call, row: DeviceCode, error_message: str | None = None, status: int = 200
 ) -> Response:
     with call.hub.store.view() as view:
-        factor = two_factor.enabled(view, require_session(call)[0].username)
         client = oauth_clients.get_client(view, row.client)
     return pages.page(
         "sign_in/device_authorize.html",
@@ -98,14 +102,7 @@ def _consent(
         client=client,
         administers=row.client == scopes.CLI_CLIENT_ID,
         issues_key=client is oauth_clients.SETUP,
-        choices=[
-            {
-                "scope": scope,
-                "meaning": scopes.describe(scope),
-                "possible": factor is not None or not scopes.allows_write([scope]),
-            }
-            for scope in row.scopes
-        ],
+        offer=consent.build_offer(call, row.scopes, _consent_page(row)),
         error_message=error_message,
     )
 

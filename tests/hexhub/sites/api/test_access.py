@@ -7,6 +7,7 @@ import re
 import pytest
 
 from hexhub.domain.accounts import organization_keys
+from hexhub.domain.accounts.permissions import role_required
 from hexhub.node import app
 from hexhub.sites.api import testing
 from tests.hexhub.hubs import Person, TestHub
@@ -83,6 +84,11 @@ async def test_every_route_has_a_row() -> None:
 
 def _message(status: int, caller: str, row: Row) -> str | None:
     """What a refusal says."""
+    changes_package = row.method != "GET" and row.path.startswith("/api/repos/forest/packages/")
+    if changes_package and status in (403, 404):
+        level = "full" if "/owners/" in row.path else "maintainer"
+        if caller == "member" or (caller, level) == ("writer", "full"):
+            return role_required("forest", level)
     if status == 404:
         return NO_PAGE
     if status == 403 and caller == "organization" and "forest" in row.path:

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 from datetime import timedelta
 from urllib.parse import parse_qs, urlencode, urlsplit
 
+import pyotp
 import pytest
 
 from hexhub.domain.auth import oauth_clients
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import OauthClient, Session
+from tests.hexhub import hubs
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.grants import bearer, device, poll, second_factor
 from tests.hexhub.hubs import Person, TestHub
@@ -332,3 +335,33 @@ async def test_a_tampered_consent_form_cannot_change_redirect_uri_or_scope(
     assert (
         await other.post("/oauth/authorize", page.form("/oauth/authorize").fields)
     ).status == 403
+
+
+@pytest.mark.parametrize("is_required", [False, True])
+async def test_enrollment_returns_to_the_request(tmp_path, is_required):
+    async with hubs.running(tmp_path, hexhub_require_two_factor=str(is_required)) as hub:
+        await hub.user("mara", password=PASSWORD)
+        browser, authorization = Browser(hub), await device(hub)
+        await browser.sign_in("mara", PASSWORD)
+        consent = await _consent(browser, authorization)
+        assert ("Authorize read-only" in consent.text) != is_required
+
+        setup = await browser.get(
+            (await browser.submit(consent, "/dashboard/security/begin")).location
+        )
+        app = pyotp.TOTP(re.search(r"<code>([A-Z2-7 ]{39})</code>", setup.text)[1].replace(" ", ""))
+        setup = await browser.submit(setup, "/dashboard/security/confirm", code="wrong")
+        codes = await browser.submit(
+            setup, "/dashboard/security/confirm", code=app.at(hub.hub.now())
+        )
+        assert f'href="{consent.address}"' in codes.text
+
+        again = await browser.get(consent.address)
+        assert "Set up two-factor" not in again.text
+        await browser.submit(again, "/oauth/device/authorize", decision="approve")
+        assert "api:write" in (await poll(hub, authorization["device_code"])).value["scope"]
+
+
+async def test_a_request_to_read_offers_no_enrollment(hub, browser):
+    page = await _consent(browser, await device(hub, "api:read"))
+    assert ("Set up two-factor" in page.text, ">Authorize</button>" in page.text) == (False, True)
