@@ -15,6 +15,7 @@ from urllib.parse import SplitResult, urlsplit
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import mail_server, s3_url
 from hexhub.formats.configuration.rate_limits import RateLimits, parse as parse_rate_limits
+from hexhub.formats.configuration.sizes import parse_size
 from hexhub.formats.text.spelling import suggestion
 
 STARS = "********"
@@ -81,16 +82,14 @@ def number(low: int, high: int) -> Callable[[str], int]:
 port = number(1, 65535)
 
 _SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
-_UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
 
 def size(low: int, high: int) -> Callable[[str], int]:
     """Parser for `low` to `high` bytes, with an optional K, M, G or T unit (`10G`, `10 GiB`)."""
 
     def parse(value: str) -> int:
-        match = re.fullmatch(r"([0-9]{1,12}) ?([KMGT]?)(?:I?B)?", value.upper())
-        found = int(match[1]) * _UNITS[match[2]] if match else -1
-        if not low <= found <= high:
+        found = parse_size(value)
+        if found is None or not low <= found <= high:
             raise ValueError(f"must be a size from {low} to {high} bytes, such as 10G")
         return found
 
@@ -326,15 +325,26 @@ def member_list(targets: str | None) -> tuple[str, ...]:
     return tuple(targets.split(",")) if targets and "," in targets else ()
 
 
+def _is_endpoint(value: str) -> bool:
+    """`cluster.discovery` has the same rules, but importing it would slow down every command."""
+    try:
+        return is_ipv6_endpoint(value) or bool(host_and_port(value))
+    except ValueError:
+        return False
+
+
 def members(value: str) -> tuple[str, ...]:
     """Parse a comma- or space-separated list of unique `name@host[:port]`, IPv6 in brackets."""
     found = _items(value)
-    for item in found:
-        name, at, host = item.partition("@")
-        if not at:
-            raise ValueError("must be a list of name@host or name@host:port")
+    for number, item in enumerate(found, 1):
+        name, _, host = item.partition("@")
+        if not (_NODE_NAME.fullmatch(name) and _is_endpoint(host)):
+            # The entry is not quoted, because a URL may contain a password.
+            raise ValueError(
+                "must be a list of name@host or name@host:port, separated by commas "
+                f"(entry {number} is invalid)"
+            )
         node_name(name)
-        is_ipv6_endpoint(host) or host_and_port(host)
     names = [item.partition("@")[0] for item in found]
     if len(set(names)) != len(names):
         raise ValueError("must name each node once")

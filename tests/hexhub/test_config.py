@@ -146,6 +146,9 @@ def test_only_the_listed_variables_are_read_without_the_prefix() -> None:
     [
         ({"CLUSTER_JOIN": "10.0.0.1"}, "must be name@host"),
         ({"CLUSTER_JOIN": "a@10.0.0.1,10.0.0.2"}, "must be a list of name@host"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1,b@http://10.0.0.2:5000"}, "entry 2 is invalid"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1;b@10.0.0.2"}, "separated by commas"),
+        ({"CLUSTER_JOIN": '["a@10.0.0.1"]'}, "entry 1 is invalid"),
         ({"CLUSTER_JOIN": "a@10.0.0.1,a@10.0.0.2"}, "must name each node once"),
         ({"CLUSTER_JOIN": "a@10.0.0.1", "CLUSTERING_ENABLED": "true"}, "cannot be combined"),
     ],

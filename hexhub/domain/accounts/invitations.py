@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from cluster import Transaction, View
@@ -174,7 +175,7 @@ def join(
     if organizations.role_includes(existing, row.role):
         tx.delete(row)  # the user already received the role as a pending member
     else:
-        accept(tx, origin, token_hash, user.username, now)
+        accept(tx, replace(origin, actor=Actor(user=user)), token_hash, user.username, now)
     return user
 
 

@@ -93,9 +93,27 @@ def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
         check_limits(quota, size=size, new_package=new_package)
 
 
+def allow_private_only(tx: Transaction, origin: Origin, now: datetime) -> None:
+    """Refuse new public packages. A limit on the size of the existing ones remains."""
+    quota = tx.get(Quota, PUBLIC)
+    put(tx, origin, PUBLIC, quota.bytes if quota else None, 0, now)
+
+
+def is_private_only(quota: Quota | None) -> bool:
+    """Whether this quota refuses every new public package."""
+    return quota is not None and (quota.repository, quota.packages) == (PUBLIC, 0)
+
+
 def check_limits(quota: Quota, *, size: int, new_package: bool) -> None:
     """Like `check`, for a given quota row."""
     repository = quota.repository
+    if new_package and is_private_only(quota):
+        raise Invalid(
+            {
+                "quota": "this hub accepts only private packages; publish to an organization, as "
+                "with `--organization NAME`, or ask an administrator to raise the quota of hexpm"
+            }
+        )
     if new_package and quota.packages is not None and quota.used_packages >= quota.packages:
         raise Invalid(
             {

@@ -15,6 +15,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
+from hexhub.formats.configuration.sizes import format_size, parse_size
 from hexhub.schema import Setting
 
 MIRROR = "mirror"
@@ -54,16 +55,31 @@ def current(view: View) -> MirrorSettings:
     return msgspec.json.decode(stored, type=MirrorSettings) if stored else NO_OVERRIDES
 
 
+def describe_range(name: str) -> str:
+    """Return the values that a field of the form accepts."""
+    least, greatest = BOUNDS[name]
+    if name == "quota":
+        return f"a size such as 500M or 20G, up to {greatest >> 30}G"
+    return f"{least:,} to {greatest:,}"
+
+
+def format_field(name: str, value: int | None) -> str:
+    """Return the text that `parse_form` reads as this value."""
+    if value is None:
+        return ""
+    return format_size(value) if name == "quota" else str(value)
+
+
 def parse_form(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
     """Parse the settings form. An empty field becomes None. Raises Invalid."""
     problems: dict[str, str | None] = {}
     values: dict[str, int | None] = {}
     for name, (least, greatest) in BOUNDS.items():
         text = fields.get(name, "")
-        number = int(text) if text.isascii() and text.isdigit() and len(text) <= 15 else None
+        number = parse_size(text) if name == "quota" or text.isdigit() else None
         fits = number is not None and least <= number <= greatest
         values[name] = number
-        problems[name] = None if not text or fits else f"must be {least:,} to {greatest:,}"
+        problems[name] = None if not text or fits else f"must be {describe_range(name)}"
     validation.check(problems)
     return MirrorSettings(paused=paused, **values)
 

@@ -126,7 +126,7 @@ def test_a_user_joins_by_invitation_link_and_leaves(
     page.goto("/orgs/acme?show=members")
     page.click("text=invite them by email")
     page.fill("input[name=email]", "tomas@example.org")
-    page.click("button:text-is('Invite member')")
+    page.click("button:text-is('Invite members')")
     found = re.search(r"/invitation\?key=[\w-]+", page.content())
     assert found is not None
     context = chromium.new_context(base_url=node.url)

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 from cluster.discovery import is_loopback
 from hexhub.domain.operations import backups
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Organization, Quota, User
+from hexhub.schema import Organization, User
 
 
 def remaining_steps(call: Call) -> set[str]:
@@ -26,10 +26,3 @@ def remaining_steps(call: Call) -> set[str]:
             "backup": schedule is not None and not (has_backup or schedule.last),
         }
     return {step for step, is_incomplete in incomplete.items() if is_incomplete}
-
-
-def accepts_public_packages(call: Call) -> bool:
-    """Whether the checklist offers to turn this off. It is a choice, so it is not a step."""
-    with call.hub.store.view() as view:
-        quota = view.get(Quota, PUBLIC)
-    return quota is None or quota.packages != 0

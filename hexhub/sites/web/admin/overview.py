@@ -25,6 +25,7 @@ from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.web.admin import (
     first_day,
     pipeline,
+    quotas,
     sparklines,
     status_indicators,
     upstream,
@@ -65,7 +66,7 @@ async def show(call: Call) -> StreamResponse:
         counts=counts,
         alone=alone,
         first_day=first_day.remaining_steps(call),
-        accepts_public_packages=first_day.accepts_public_packages(call),
+        accepts_public_packages=quotas.accepts_public_packages(call),
         working=len(working),
         clashes=clashes,
         unattended=await missing_administrators.find(hub.store),

@@ -1,13 +1,16 @@
-"""The repository quota form."""
+"""The repository quota form, and the button for private packages only."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 
+from aiohttp.web import StreamResponse
+
 from hexhub.domain.catalog import quotas
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
-from hexhub.sites.web.common import form_errors, lockouts
+from hexhub.schema import PUBLIC, Quota
+from hexhub.sites.web.common import form_errors, lockouts, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import form_text
 
 MEBIBYTE = 1 << 20
@@ -34,6 +37,19 @@ async def put(call: Call) -> dict[str, str]:
     except NotFound:
         return {"repository": NO_REPOSITORY}
     return {}
+
+
+def accepts_public_packages(call: Call) -> bool:
+    """Whether a page offers `allow_private_only`."""
+    with call.hub.store.view() as view:
+        return not quotas.is_private_only(view.get(Quota, PUBLIC))
+
+
+async def allow_private_only(call: Call) -> StreamResponse:
+    """Refuse new public packages, and return to the page of the button."""
+    await call.hub.store.transact_in_thread(quotas.allow_private_only, call.origin, call.now)
+    message = "The hub now refuses new public packages. You can change this under Repositories."
+    return pages.redirect(return_paths.requested(call), message=message)
 
 
 def _number(call: Call, field: str) -> int | None:

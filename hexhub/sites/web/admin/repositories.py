@@ -34,6 +34,8 @@ async def list_repositories(call: Call) -> StreamResponse:
 @routes.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
 async def put_quota(call: Call) -> StreamResponse:
     """Set or remove the quota of a repository."""
+    if call.body.get("act") == "private_only":
+        return await quotas.allow_private_only(call)
     errors = await quotas.put(call)
     return await _listing(call, errors) if errors else pages.redirect("/admin/repositories")
 
@@ -61,6 +63,7 @@ async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         found=part,
         pager_of=pager,
         public=PUBLIC,
+        accepts_public_packages=quotas.accepts_public_packages(call),
         errors=errors,
     )
 

@@ -30,9 +30,16 @@ FIELDS = (
     ("retry_attempts", "Retries", "", "UPSTREAM_RETRY_ATTEMPTS"),
     ("retry_delay", "Delay before the first retry", "ms", "UPSTREAM_RETRY_DELAY"),
     ("connections", "Maximum connections per node", "", "HEXHUB_UPSTREAM_CONNECTIONS"),
-    ("quota", "Maximum cache size (0 for unlimited)", "bytes", "HEXHUB_MIRROR_QUOTA"),
+    ("quota", "Maximum cache size (0 for unlimited)", "", "HEXHUB_MIRROR_QUOTA"),
 )
 """The name, label and unit of each setting, and the environment variable that it overrides."""
+RESULTS = {
+    "ok": "succeeded",
+    "not_modified": "unchanged",
+    "missing": "not found",
+    "wrong": "with an invalid response",
+    "failed": "failed",
+}
 
 
 @routes.get("/upstream", allow=pipeline.READ_ACCESS)
@@ -53,7 +60,7 @@ async def _page(
     with hub.store.view() as view:
         current = mirror_settings.current(view)
     values = typed or {
-        name: "" if getattr(current, name) is None else str(getattr(current, name))
+        name: mirror_settings.format_field(name, getattr(current, name))
         for name in mirror_settings.BOUNDS
     }
     return pipeline.page(
@@ -67,12 +74,14 @@ async def _page(
                 label,
                 unit,
                 configured,
-                getattr(hub.registry.settings_override.configured, name),
+                mirror_settings.format_field(
+                    name, getattr(hub.registry.settings_override.configured, name)
+                ),
                 values[name],
             )
             for name, label, unit, configured in FIELDS
         ],
-        bounds=mirror_settings.BOUNDS,
+        describe_range=mirror_settings.describe_range,
         errors=errors or {},
         trials=trials,
         trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
@@ -114,7 +123,11 @@ def state(hub: Hub) -> dict[str, Any] | None:
         "key_line": KEY_COMMAND,
         "last_answer": circuit.last_answer,
         "last_error": circuit.last_error,
-        "results": dict(upstream.results),
+        "results": {
+            label: upstream.results[name]
+            for name, label in RESULTS.items()
+            if upstream.results.get(name)
+        },
         "under_way": hub.mirror.mirrored.under_way,
     }
 

@@ -9,10 +9,9 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import users
-from hexhub.domain.auth import keys
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Membership
+from hexhub.schema import PUBLIC
 from hexhub.search import PublishedRelease, Query
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
@@ -33,12 +32,6 @@ SIDEBAR_SIZE = 8
 async def show(call: Call) -> StreamResponse:
     """Show recent releases, new and popular packages, and client setup instructions."""
     hub, lists = call.hub, VisibleLists(call)
-    with hub.store.view() as view:
-        user = call.actor.user
-        done = user is not None and {
-            "organization": next(view.find(Membership, "user", user.username), None) is not None,
-            "tools": keys.has_live(view, f"user:{user.username}", call.now),
-        }
     fetched = await cached_packages.newest(hub) if PUBLIC in lists.repositories else []
     recent = _by_package(await lists.recent(SCAN_LIMIT))
     popular = await lists.packages(Query(), "recent_downloads")
@@ -66,7 +59,6 @@ async def show(call: Call) -> StreamResponse:
         newest=newest[:SIDEBAR_SIZE],
         totals=(packages, releases, downloads),
         needs_administrator=needs_administrator,
-        done=done,
         pending=await pending_approvals.visible(call),
         fetched=fetched[:FETCHED],
         described=await cached_descriptions.load(hub, [each.name for each in fetched[:FETCHED]]),

@@ -28,7 +28,7 @@ LIFETIMES = {"30": 30, "90": 90, "365": 365, "": None}
 
 def preset_options(presets: Iterable[str]) -> list[tuple[str, str]]:
     """Return the (value, label) options of a form's preset selector."""
-    return [(preset, key_presets.LABELS[preset]) for preset in presets]
+    return [(preset, f"{preset}: {key_presets.LABELS[preset]}") for preset in presets]
 
 
 def preset_permissions(

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
+
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import invitations, memberships, organizations
@@ -11,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
 from hexhub.sites.shared.accounts import account_emails, invitations as shared
-from hexhub.sites.web.common import pages, return_paths
+from hexhub.sites.web.common import form_errors, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -26,15 +29,16 @@ from hexhub.sites.web.sign_in.login import start_session
 routes = Routes(form_pipeline)
 
 ROLES = ("read", "write", "admin")
+ADDRESSES_MAX = 50
 
 
 async def _page(
     call: Call,
     found: Organization,
     *,
-    error_message: str = "",
-    link: str | None = None,
-    sent: str = "",
+    invited: Mapping[str, str | None] = form_errors.NONE,
+    refused: Mapping[str, str] = form_errors.NONE,
+    errors: Mapping[str, str] = form_errors.NONE,
     status: int = 200,
 ) -> Response:
     with call.hub.store.view() as view:
@@ -45,9 +49,9 @@ async def _page(
         **await organization_header.template_context(call, found),
         rows=rows,
         roles=ROLES,
-        error_message=error_message,
-        link=link,
-        sent=sent,
+        invited=invited,
+        refused=refused,
+        errors=errors,
         mails=call.hub.sender.enabled,
     )
 
@@ -60,22 +64,33 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/invitations", allow=RECENTLY_AUTHENTICATED)
 async def change(call: Call) -> StreamResponse:
-    """Send or resend an invitation, or withdraw it if `act` is `withdraw`."""
+    """Send or resend invitations, or withdraw one if `act` is `withdraw`."""
     found, address = require_organization_admin(call), form_text(call, "email")
     if form_text(call, "act") == "withdraw":
         withdraw = invitations.withdraw
         await call.hub.store.transact(withdraw, call.origin, found.name, address, call.now)
         return pages.redirect(f"/orgs/{found.name}/invitations")
-    try:
-        row, link = await shared.invite(
-            call, call.origin, found.name, address, form_text(call, "role")
-        )
-    except Invalid as error:
-        message = "; ".join(f"{field}: {words}" for field, words in error.errors.items())
-        return await _page(call, found, error_message=message, status=422)
-    except TooManyRequests as error:
-        return await _page(call, found, error_message=str(error), status=429)
-    return await _page(call, found, link=link, sent=row.address)
+    addresses = list(dict.fromkeys(re.findall(r"[^\s,;<>]+", address.lower())))
+    if not 0 < len(addresses) <= ADDRESSES_MAX:
+        errors = {"email": f"Enter 1 to {ADDRESSES_MAX} email addresses."}
+        return await _page(call, found, errors=errors, status=422)
+    return await _invite_all(call, found, addresses)
+
+
+async def _invite_all(call: Call, found: Organization, addresses: list[str]) -> Response:
+    """One refused address must not hide the links of the others, which are shown only once."""
+    invited: dict[str, str | None] = {}
+    refused: dict[str, str] = {}
+    role, status = form_text(call, "role"), 200
+    for address in addresses:
+        try:
+            _, invited[address] = await shared.invite(call, call.origin, found.name, address, role)
+        except Invalid as error:
+            problems = (f"The {field} {problem}." for field, problem in error.errors.items())
+            refused[address], status = " ".join(problems), 422
+        except TooManyRequests as error:
+            refused[address], status = str(error), 429
+    return await _page(call, found, invited=invited, refused=refused, status=status)
 
 
 def _token_hash(call: Call) -> str:

@@ -68,6 +68,6 @@ async def create(call: Call) -> StreamResponse:
         )
     session, cookie = browser_sessions.new_session(call, user.username)
     await hub.store.transact(sessions.create, call.origin, session, call.now)
-    response = pages.redirect("/")
+    response = pages.redirect("/admin")
     browser_sessions.set_session_cookie(call, response, cookie)
     return response

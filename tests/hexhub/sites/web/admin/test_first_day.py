@@ -8,8 +8,10 @@ import pytest
 
 from hexhub.domain.catalog import quotas
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.schema import Quota
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
+from tests.hexhub.packages import package
 from tests.support.polling import eventually
 
 PASSWORD = "a good password"
@@ -75,8 +77,26 @@ async def test_the_checklist_disappears_with_its_last_step(tmp_path):
         await eventually(is_hidden, "the first backup")
 
 
-async def test_the_checklist_offers_to_turn_off_public_publishing(hub):
-    root, command = await administrator(hub), "hexhub quota set hexpm --packages 0"
-    assert command in (await root.get("/admin")).text
-    await hub.hub.store.transact(quotas.put, OPERATOR, "hexpm", None, 0, hub.hub.now())
-    assert command not in (await root.get("/admin")).text
+@pytest.mark.parametrize("page", ["/admin", "/admin/repositories"])
+async def test_a_button_turns_off_public_publishing(hub, mara, page):
+    root, button = await administrator(hub), "Allow private packages only"
+    await hub.organization("acme", mara)
+    await hub.hub.store.transact(quotas.put, OPERATOR, "hexpm", 123_456, None, hub.hub.now())
+    shown = await root.get(page)
+    (form,) = [each for each in shown.forms() if each.fields.get("act") == "private_only"]
+
+    assert (await root.post(form.action, form.fields)).location == page
+
+    assert (button in shown.text, button in (await root.get(page)).text) == (True, False)
+    assert "--organization NAME" in (await mara.publish(package("oak"))).value["errors"]["quota"]
+    assert (await mara.publish(package("oak"), repository="acme")).status == 201
+    with hub.hub.store.view() as view:
+        assert view.get(Quota, "hexpm").bytes == 123_456
+
+
+async def test_the_cache_limit_has_a_unit(hub):
+    root, path = await administrator(hub), "/admin/upstream"
+    for typed, shown in (("20 GiB", "20G"), ("1048576", "1M"), ("1500", "1500"), ("0", "0")):
+        await root.send(path, path, quota=typed)
+        assert (await root.get(path)).form(path).fields["quota"] == shown
+    assert (await root.send(path, path, wait="1K")).status == 422

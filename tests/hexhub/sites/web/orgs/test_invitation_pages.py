@@ -8,7 +8,7 @@ import pytest
 
 from hexhub.domain.accounts import invitations, organizations
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.schema import Invitation, Mail, User
+from hexhub.schema import AuditRecord, Invitation, Mail, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sites.web.orgs.invitation_links import NEW, PASSWORD, link_for
@@ -120,3 +120,25 @@ async def test_administrators_invite_on_a_page(hub: TestHub, mara: Person) -> No
     assert "nia@example.org" in (await browser.get(page)).text
     assert (await browser.send(page, page, act="withdraw")).location == page
     assert "No pending invitations" in (await browser.get(page)).text
+
+
+async def test_the_audit_log_names_the_user_who_joined(hub, mara):
+    await Browser(hub).send(await link_for(hub), "/invitation", **NEW)
+    with hub.hub.store.view() as view:
+        added = [row for row in view.scan(AuditRecord) if row.action == "organization.member.add"]
+    assert added[-1].by == "user:nia"
+
+
+async def test_several_addresses_are_invited_and_a_refused_one_remains_in_the_form(hub, mara):
+    browser, path = Browser(hub), "/orgs/acme/invitations"
+    await browser.sign_in("mara", PASSWORD)
+    assert f'href="{path}"' in (await browser.get("/orgs/acme")).text
+    typed = "a@example.org, B@example.org;a@example.org typo <c@example.org>"
+    page = await browser.send(path, path, email=typed, role="write")
+    assert [row.address for row in pending(hub)] == [f"{each}@example.org" for each in "abc"]
+    assert (page.status, page.text.count("/invitation?key=")) == (422, 3)
+    assert [each for each in page.forms() if each.action == path][-1].fields["email"] == "typo"
+
+    for typed in (" , ", " ".join(f"u{number}@example.org" for number in range(51))):
+        page = await browser.send(path, path, email=typed, role="write")
+        assert ("Enter 1 to 50 email addresses" in page.text, len(pending(hub))) == (True, 3)

@@ -37,7 +37,7 @@ async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
     assert form.status == 200
     assert b'name="password"' in form.body
     done = await _send(hub, "/first-run", **_first_run(hub))
-    assert (done.status, done.headers["Location"]) == (303, "/")
+    assert (done.status, done.headers["Location"]) == (303, "/admin")
     assert "hexhub=" in done.headers["Set-Cookie"]
     with hub.hub.store.view() as view:
         assert users.find(view, "mara").admin
