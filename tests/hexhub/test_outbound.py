@@ -147,3 +147,19 @@ async def test_a_redirect_keeps_the_encoding_of_a_signed_url(location, requested
             requested.encode(),
         )
         await client.close()
+
+
+@pytest.mark.parametrize(
+    ("host", "is_direct"),
+    [
+        ("s3.corp.example:9000", True),
+        ("othercorp.example", False),
+        ("192.0.2.7", True),
+        ("192.0.2.200", False),
+        ("[2001:db8::1]:8443", True),
+    ],
+)
+def test_no_proxy_accepts_wildcards_and_networks(monkeypatch, host, is_direct):
+    monkeypatch.setenv("https_proxy", "http://proxy.example.org")
+    monkeypatch.setenv("no_proxy", "*.Corp.example, 192.0.2.0/25,2001:db8::/32")
+    assert (proxy_for(f"https://{host}/") is None) == is_direct
