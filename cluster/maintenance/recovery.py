@@ -79,7 +79,7 @@ def adopt_joined_data(directory: Path) -> None:
     staging = directory / JOINING
     if not staging.is_dir():
         return
-    log.warning("replacing the data in %s with the data of the joined cluster", directory)
+    log.info("replacing the data in %s with the data of the joined cluster", directory)
     for part in (SNAPSHOTS, STATE, RAFT):
         if (staging / part).is_dir():
             if (directory / part).is_dir():

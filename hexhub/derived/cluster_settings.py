@@ -198,7 +198,10 @@ class ClusterSettings:
         for name, value in self.inherited.items():
             if before.get(name) != value:
                 voters = value.inherited_from
-                log.warning("setting is inherited", setting=name, value=value.text, voters=voters)
+                log.info("setting is inherited", setting=name, value=value.text, voters=voters)
         for name in before.keys() - self.inherited.keys():
-            log.warning("setting is no longer inherited", setting=name, value=effective[name].text)
+            # In a rollout, each member inherits the new value until it has its own.
+            text = effective[name].text
+            report = log.info if text == before[name].text else log.warning
+            report("setting is no longer inherited", setting=name, value=text)
         return self.inherited != before or self.is_group_disputed != was_disputed

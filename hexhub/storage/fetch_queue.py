@@ -24,6 +24,10 @@ class FetchQueue:
         count = len(self.wanted) + sum(each not in self.wanted for each in self.unchecked)
         return count if self.known else max(count, 1)
 
+    def may_want(self, checksum: bytes) -> bool:
+        """Whether the backfill may have yet to fetch an object."""
+        return not self.known or checksum in self.wanted or checksum in self.unchecked
+
     def discard(self, checksum: bytes) -> None:
         """Remove an object that is stored now."""
         self.wanted.pop(checksum, None)

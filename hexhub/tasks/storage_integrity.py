@@ -93,6 +93,7 @@ class StorageIntegrity:
         await self._discard_corrupt_cached(is_due, throttled=True)
         report = IntegrityReport()
         suspects = await self._scan(report, lambda each: hashes and is_due(each), throttled=True)
+        await self._fetch_unreplicated(suspects)
         await self._resolve(suspects, report, repair=True)
         self._scrubbed_hour = hour
         for finding in report.damaged[:REPAIR_MAX]:
@@ -103,6 +104,14 @@ class StorageIntegrity:
                 used_by=finding.used_by,
                 reason=finding.error,
             )
+
+    async def _fetch_unreplicated(self, suspects: set[bytes]) -> None:
+        """An object that replication has yet to deliver is damaged only if no peer has it."""
+        if peers := self._layers.peers:
+            for checksum in suspects:
+                if peers.queue.may_want(checksum) and checksum not in self._damage:
+                    with suppress(HubError, OSError):  # `_resolve` reports the failure
+                        await peers.fetch(checksum)
 
     async def repair_known(self) -> None:
         """Repair objects that a request or an earlier check found damaged."""

@@ -335,7 +335,11 @@ class CacheIndex:
                 if self._uses.get(use.path) is use:
                     del self._uses[use.path]
         except ClusterError as error:
-            structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
+            # Times of use only order evictions. The last member to stop can never write its own.
+            log = structlog.get_logger()
+            (log.warning if self._waiting else log.info)(
+                "cache index write failed; will retry", error=str(error)
+            )
             return False
         return True
 

@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import json
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -25,6 +26,7 @@ from tests.hexhub.storage.maintenance import (
     run_task,
     storage_checks_only as storage_checks_only,
 )
+from tests.hexhub.storage.peer_nodes import storage_nodes
 from tests.hexhub.storage.s3_settings import settings
 from tests.support import members
 from tests.support.clock import ManualClock
@@ -273,3 +275,19 @@ def test_verify_repairs_from_a_peer(tmp_path):
         assert path.read_bytes() == package("oak")
     finally:
         cluster.stop()
+
+
+@pytest.mark.parametrize(("is_queued", "repaired"), [(True, 0), (False, 1)])
+async def test_an_object_that_awaits_replication_is_not_damaged(hub, tmp_path, is_queued, repaired):
+    body = await publish(hub, "acorn")
+    async with storage_nodes(tmp_path, 2) as (here, peer):
+        plant(peer.folder / "storage", body)
+        checksum = hashlib.sha256(body).digest()
+        if is_queued:
+            here.storage.queue.wanted[checksum] = None
+
+        await storage_integrity.StorageIntegrity(
+            hub.hub.node, here.storage, AsyncMock(), hub.hub.now
+        ).scrub(0)
+
+        assert (here.holds(checksum), here.storage.repaired) == (True, repaired)
