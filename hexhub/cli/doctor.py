@@ -289,7 +289,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
         return
     options: Options = context.obj
     found = [replace(each, fix=with_hub(each.fix)) for each in run_checks(options)]
-    lines = [_finding_text(each) for each in found if not each.action]
+    lines = [_finding_text(each) for each in _merge_passed(found) if not each.action]
     actions = []
     for name, findings in checks_upgrade.list_outstanding(found).items():
         action = checks_upgrade.ACTIONS[name]
@@ -302,9 +302,35 @@ def doctor(context: click.Context, as_json: bool) -> None:
         "findings": list(map(_finding_json, found)),
         "upgrade_actions": actions,
     }
+    has_failed, node = any(each.level == "bad" for each in found), _node_name(options)
+    if not has_failed:
+        lines.append(f"\n{_summarize(found, node)}")
     show(value, as_json, "\n".join(lines))
-    if any(each.level == "bad" for each in found):
-        raise Failed("some checks failed", ExitCode.FAILURE)
+    if has_failed:
+        raise Failed(f"some checks failed on {node}", ExitCode.FAILURE)
+
+
+def _node_name(options: Options) -> str:
+    if options.is_remote:
+        return options.target_node or options.hub_url
+    return options.local.running.name if options.local.running else "this node"
+
+
+def _merge_passed(found: list[Finding]) -> list[Finding]:
+    """Give each subject's passed checks one line."""
+    merged: dict[object, Finding] = {}
+    for position, each in enumerate(found):
+        key = each.about if each.level == "ok" else position
+        first = merged.get(key)
+        merged[key] = replace(first, message=f"{first.message}; {each.message}") if first else each
+    return list(merged.values())
+
+
+def _summarize(found: list[Finding], node: str) -> str:
+    """A note may be a check that could not run, so it is not reported as passed."""
+    if notes := sum(each.level == "note" for each in found):
+        return f"No check failed on {node}. Read the {'note' if notes == 1 else f'{notes} notes'} above."
+    return f"All checks passed on {node}."
 
 
 def _check_name(finding: Finding) -> str:

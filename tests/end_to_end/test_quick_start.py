@@ -62,6 +62,7 @@ def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> No
         assert greeted.count("/first-run?token=") == 1
         output = paste(machine, shell, PRIVATE + "\nls deps/my_package && cat mix.lock")
         assert "mix.exs" in output
+        assert "hexhub: target" not in output
         assert '{:hex, :my_package, "0.1.0"' in output
         assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
@@ -77,6 +78,8 @@ def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:
         (link,) = re.findall(r"http\S+/first-run\?token=\S+", started)
         assert "password" in machine.run(f"curl -fsS -H 'Accept: text/html' '{link}'")
         assert '{:hex, :my_package, "0.1.0"' in machine.run(PRIVATE + "cat mix.lock")
+        assert "hex_hub3" in machine.run(".venv/bin/hexhub cluster status")
+        assert " on hex_hub1." in machine.run(".venv/bin/hexhub doctor").splitlines()[-1]
         refused = machine.try_run(".venv/bin/hexhub cluster drain")
         assert (refused.code, "several nodes are running" in refused.stderr) == (2, True)
 
@@ -103,7 +106,6 @@ def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) ->
             machine.environment |= mirroring(url, key)
             assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{fetch}")
         assert not (tmp_path / "home/.hex/hex.config").exists()
-        machine.run("rm -r ~/.cache/mix")
         assert "Getting jason" in machine.run(fetch)
     finally:
         machine.run("./scripts/cluster.sh stop")

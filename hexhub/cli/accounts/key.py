@@ -13,6 +13,8 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, qu
 from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.configuration.key_presets import parse_permission
+from hexhub.formats.repository.download_events import key_identity
+from hexhub.formats.text.control_characters import for_terminal
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -91,6 +93,8 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
+    if value["key"]["name"] != name:
+        _note(f"the new key is named {value['key']['name']}, because the key {name} exists")
 
 
 def _expand_preset(
@@ -133,10 +137,11 @@ def key_list(options: Options, user_name: str | None, org: str | None, as_json: 
             " ".join(row["permissions"]),
             row["revoke_at"] or "never",
             row["used_at"] or "never",
+            row.get("identity", ""),
         )
         for row in value
     ]
-    show(value, as_json, format_table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED")))
+    show(value, as_json, format_table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED", "ID")))
 
 
 @key.command("grant")
@@ -182,21 +187,42 @@ def key_revoke(
     as_json: bool,
     consent: Consent,
 ) -> None:
-    """Revoke a key by its name, or by its `key:ID` from the logs."""
-    owner = _owner(user_name, org)
-    rows = options.request("GET", "/keys", query=owner)
-    names = [row["name"] for row in rows]
-    if name.startswith("key:"):
-        name = next((row["name"] for row in rows if row.get("identity") == name), name)
-    if name not in names:
-        problem = with_suggestions(
-            f"{user_name or org} has no key {name}", suggest_keys(name, names)
-        )
-        raise Failed(problem, ExitCode.NOT_FOUND)
-    if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
+    """Revoke a key by its name, or by its ID from a log or the download history.
+
+    An ID needs neither --user nor --org.
+    """
+    owner, name = _find_key(options, name, user_name, org)
+    if not consent.confirm(f"the key {name} of {next(iter(owner.values()))}", as_json):
         return
     value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)
     show(value, as_json, f"Revoked key {name}")
+    if value.get("suggestions") and not value["warnings"]:
+        _note(f"its replacement {value['suggestions'][0]} remains active")
+
+
+def _find_key(
+    options: Options, text: str, user_name: str | None, org: str | None
+) -> tuple[dict[str, str], str]:
+    """Return the owner and name of an active key. With an owner, this also works on older hubs."""
+    identity = key_identity(text)
+    if identity and user_name is None and org is None:
+        (found,) = options.request("GET", "/keys", query={"id": identity})
+        kind, _, account = found["owner"].partition(":")
+        return {kind: account}, found["name"]
+    owner = _owner(user_name, org)
+    rows = options.request("GET", "/keys", query=owner)
+    name, names = text, [row["name"] for row in rows]
+    if identity and (text == identity or text not in names):
+        name = next((row["name"] for row in rows if row.get("identity") == identity), text)
+    if name not in names:
+        problem = f"{user_name or org} has no key {name}"
+        raise Failed(with_suggestions(problem, suggest_keys(name, names)), ExitCode.NOT_FOUND)
+    return owner, name
+
+
+def _note(text: str) -> None:
+    """Print on standard error, because scripts read the result."""
+    click.echo(for_terminal(f"note: {text}"), err=True)
 
 
 COMMANDS = (key,)

@@ -221,6 +221,12 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
 
+def _has_sso(options: Options) -> bool:
+    """A node before 0.8.0 does not report this, and one before 0.3.0 lacks the route."""
+    with options.open("GET", "/whoami", check=False) as response:
+        return response.status != 200 or bool(response.json().get("sso", True))
+
+
 @user.command("delete")
 @click.argument("name")
 @as_json
@@ -236,7 +242,7 @@ def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None
         f"{name} is suspended, which ends with the account. If the user can still sign in at an SSO "
         "provider, they can create a new account: deactivate them there first."
     )
-    warnings = [warning] if name.lower() in suspended else []
+    warnings = [warning] if name.lower() in suspended and _has_sso(options) else []
     if not consent.confirm(what, as_json, asks_always=True, warnings=warnings):
         return
     value = options.request("POST", f"/users/{quote_segment(name)}/delete")

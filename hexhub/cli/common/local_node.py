@@ -97,6 +97,8 @@ class LocalNode:
     rivals: list[LocalNode] = field(default_factory=list)
     """Other nodes that the command could address."""
     ambiguous_for_reads: bool = False
+    is_only: bool = False
+    """Whether this is the user's own node, and the machine has no other."""
     _announced: bool = False
 
     def __str__(self) -> str:
@@ -225,14 +227,14 @@ class LocalNode:
         )
 
     def confirm_target(self, *, always: bool = False) -> None:
-        """Name the node before a change. Raises Failed if the command matches several nodes.
+        """Name the node before a change, unless it is the only one. Raises Failed if several match.
 
         A node that DATA_DIR names is not repeated, because `docker exec -t` would add the line to
         the output that a script captures.
         """
         if self.rivals:
             raise self.ambiguity()
-        if not self._announced and (always or not self.explicit):
+        if not self._announced and (always or not (self.explicit or self.is_only)):
             click.echo(f"hexhub: target: {self}", err=True)
             self._announced = True
 
@@ -316,7 +318,8 @@ def select_node(shell: Shell, *, connects: bool = True) -> LocalNode:
     if running:
         first, *rivals = running
         several = sum(node.service is None for node in running) > 1
-        return replace(first, rivals=rivals, ambiguous_for_reads=several)
+        is_only = not rivals and service is None and (first is usual or not has_data)
+        return replace(first, rivals=rivals, ambiguous_for_reads=several, is_only=is_only)
     if service is None or (has_data and not systemd.is_configured()):
         return usual
     return replace(service, rivals=[usual] if has_data else [])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
+
+import click
 
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_local import Finding
@@ -52,10 +54,19 @@ def _find_possible_new_hubs(state: Mapping[str, Any]) -> Iterator[Finding]:
             yield Finding("identity", "bad", problem, fix, "unlisted_members")
 
 
-def warn_about_differences(differences: Iterable[Mapping[str, Any]]) -> None:
-    """Print each difference that is not deliberate, with its remedy."""
+def warn_about_differences(
+    differences: Iterable[Mapping[str, Any]], changed: Collection[str] = ()
+) -> None:
+    """Print each difference that is not deliberate, with its remedy.
+
+    A setting that a reload has just `changed` is expected to differ until the last member's reload.
+    """
     for each in differences:
-        if fix := FIXES.get(each["kind"]):
+        if each["kind"] in ("conflict", "inherited") and each["setting"] in changed:
+            click.echo(
+                f"note: {each['message']}. Next, change and reload the other members", err=True
+            )
+        elif fix := FIXES.get(each["kind"]):
             warn(f"{each['message']}: {fix}")
 
 

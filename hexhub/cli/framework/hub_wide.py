@@ -12,11 +12,11 @@ from hexhub.local import control_socket
 QUERY_S = 5.0
 
 _SUBCOMMANDS = {
-    "": "apply downloads export public-key",
+    "": "apply doctor downloads export public-key",
     "advisory": "accept accepted import list revoke",
     "audit": "export",
     "client": "create list remove",
-    "cluster": "restart-plan",
+    "cluster": "restart-plan status",
     "hook": "add list log remove resend secret switch test",
     "import": "hub phoenix static",
     "issuer": "add list logins map remove unmap",
@@ -46,7 +46,10 @@ _SUBCOMMANDS = {
 HUB_WIDE = frozenset(
     f"{group} {name}".lstrip() for group, names in _SUBCOMMANDS.items() for name in names.split()
 )
-"""Commands with the same effect on every member. Any other command needs the node's name."""
+"""Commands with the same effect on every member, and reports that name the member they describe.
+
+Any other command needs the node's name.
+"""
 
 
 def any_member(node: LocalNode) -> LocalNode:

@@ -147,6 +147,7 @@ class Options:
     def local(self) -> LocalNode:
         """The node on this machine that the command addresses."""
         node = select_node(self.shell, connects=self.connects)
+        node.is_only = node.is_only and not credentials.default_urls()  # that hub may be intended
         return any_member(node) if self.is_hub_wide else node
 
     @cached_property

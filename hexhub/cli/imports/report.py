@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, show
+from hexhub.formats.text.control_characters import for_terminal
 
 STATES = {"there": "already on the hub", "left out": "not imported, because they are inactive"}
 DIFFERENCE_ADVICE = (
@@ -41,7 +42,10 @@ class ImportReport:
         }
         lines = [_format_count(what, count) for what, count in sorted(self.counts.items())]
         for label, items in ({"warning": self.warnings} | problems).items():
-            lines += [f"{label} {name}: {with_hub(why)}" for name, why in sorted(items.items())]
+            lines += [
+                for_terminal(f"{label} {name}: {with_hub(why)}")
+                for name, why in sorted(items.items())
+            ]
         summary = ", ".join(f"{len(items)} {label}" for label, items in problems.items() if items)
         if lines and not summary and not dry_run:
             exact = "The comparison with the source found no differences."

@@ -39,6 +39,8 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
             read, changed = read + value["read"], changed + len(value["changed"])
             warnings |= value.get("warnings", {})
             about_hex = about_hex or any(entry.affected for _, entry in batch)
+    except MemoryError:
+        raise Failed(f"{file} does not fit in memory: use the export for Hex only") from None
     except Malformed as error:
         raise Failed(f"{file}: {error}", ExitCode.PARTIAL if read else ExitCode.INVALID) from None
     result: dict[str, object] = {"read": read, "changed": changed}

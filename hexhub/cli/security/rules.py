@@ -54,6 +54,8 @@ def _add(options: Options, as_json: bool, **values: object) -> None:
         for release in value.get("matched", ()):
             verb = "allows" if value["kind"] == "allow" else "blocks"
             click.echo(for_terminal(f"  {verb} {release}"), err=True)
+        if value.get("matched") and not value.get("matched_all", True):
+            click.echo("  and possibly more", err=True)
 
 
 def _of(repository: str) -> str:
@@ -369,9 +371,12 @@ def read_lock(path: str) -> LockFile:
     try:
         with file.open("rb") as opened:
             data = opened.read(2 * lockfile.SIZE_MAX + 1)
-        return LockFile(path, data, lockfile.read(file.name, data))
+        lock = lockfile.read(file.name, data)
     except (Malformed, OSError) as error:
         raise Failed(f"{file}: {error}", ExitCode.USAGE) from None
+    if not data.strip():
+        print_warnings({"warnings": [f"{file} is empty. Fetch the project's dependencies first"]})
+    return LockFile(path, data, lock)
 
 
 COMMANDS = (rules,)

@@ -139,7 +139,7 @@ def config_reload(options: Options, as_json: bool) -> None:
     lines = [f"{name} has changed" for name in value["changed"]]
     lines += [f"{name} needs a restart" for name in value["needs_restart"]]
     show(value, as_json, "\n".join(lines) or "nothing changed")
-    warn_about_differences(value.get("differences", ()))
+    warn_about_differences(value.get("differences", ()), value["changed"])
     if value["needs_restart"]:
         raise Failed("some settings need a restart", ExitCode.PARTIAL)
 

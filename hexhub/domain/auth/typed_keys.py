@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import datetime
 
 from cluster import View
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
+from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.core.typed_names import (
     SUGGESTIONS_MAX,
     Match,
@@ -13,6 +16,8 @@ from hexhub.domain.core.typed_names import (
     namesakes,
     suggest_keys,
 )
+from hexhub.errors import NotFound
+from hexhub.formats.repository.download_events import key_identity
 from hexhub.schema import Key
 
 
@@ -21,14 +26,42 @@ def suggest(view: View, owner: str, name: str, now: datetime) -> list[str]:
     return suggest_keys(name, [key.name for key in keys.live(view, owner, now)])
 
 
+def find(view: View, owner: str | None, text: str, now: datetime) -> Key:
+    """Return an owner's active key with this name, or else the one with this ID. Raises NotFound."""
+    if owner:
+        with suppress(NotFound):
+            return keys.find(view, owner, text, now)
+    if (identity := key_identity(text)) is None:
+        raise NotFound
+    for key in view.find(Key, "owner", owner) if owner else view.scan(Key):
+        if identity_of_key(key) == identity and not effective_credentials.key(view, key).revoked(
+            now
+        ):
+            return key
+    raise NotFound(f"no active key has the ID {identity}")
+
+
 def describe_revocation(view: View, revoked: Key, now: datetime) -> Match:
     """Name the active namesakes of a key that was revoked, or that lost a permission."""
-    active = [
-        key.name for key in keys.live(view, revoked.owner, now) if key.lookup != revoked.lookup
-    ]
+    live = [key for key in keys.live(view, revoked.owner, now) if key.lookup != revoked.lookup]
+    active = [key.name for key in live]
     # The jobs of one CI run have keys of the same name.
     others = [name for name in active if name == revoked.name] + namesakes(revoked.name, active)
     match = Match([revoked.name], others[:SUGGESTIONS_MAX])
-    if others:
+    if others and not _is_rotation(
+        revoked, [key for key in live if key.name in match.suggestions], now
+    ):
         match.warn(f"Keys with a similar name still work: {abbreviate(others)}")
     return match
+
+
+def _is_rotation(old: Key, similar: list[Key], now: datetime) -> bool:
+    """Whether the only similar key is the revoked one's replacement."""
+    new, *others = similar
+    return (
+        not others
+        and old.revoked(now)
+        and new.name != old.name
+        and new.created_at > old.created_at
+        and set(new.permissions) == set(old.permissions)
+    )

@@ -15,6 +15,7 @@ from itertools import groupby, islice
 from cluster import View
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import download_history
+from hexhub.domain.core import cluster_version
 from hexhub.domain.core.credential_sources import SOURCE_LENGTH_MAX
 from hexhub.domain.core.typed_names import (
     MATCHED_MAX,
@@ -25,7 +26,11 @@ from hexhub.domain.core.typed_names import (
     suggest_keys,
 )
 from hexhub.errors import BadRequest, NotFound
-from hexhub.formats.repository.download_events import HistoryEntry, credential_identity
+from hexhub.formats.repository.download_events import (
+    HistoryEntry,
+    credential_identity,
+    key_identity,
+)
 from hexhub.schema import (
     DownloadGap,
     DownloadRecord,
@@ -50,11 +55,9 @@ _VERSION = re.compile(r"\d[-+.\w]*", re.ASCII)
 
 PERMANENT_LIMITS = (
     "Anonymous downloads, invalid credentials, and copies from a client's or proxy's cache are "
-    "not recorded. Neither are docs, file previews, diffs and exports.",
-    "Downloads from members that ran a release before 0.6.0, or had the history turned off, are "
-    "missing.",
-    "Nodes buffer downloads for a few seconds, or until they have a quorum. A crash, or a stop "
-    "without a quorum or with a full disk, loses the buffer.",
+    "not recorded. Neither are docs, file previews, diffs, exports, and any download while the "
+    "history was turned off.",
+    "Downloads are buffered for a few seconds. A crash, or a stop with a full disk, loses those.",
     "The IP address is recorded once a day. The request log has the others.",
 )
 MOVE_LIMIT = (
@@ -103,7 +106,8 @@ class Filter:
         # The jobs of a generic issuer have no source repository.
         if kind == "publisher" and self.job_source and name in ("", self.job_source):
             return True
-        return self.key.strip().lower() in (name, credential_identity(kind, id, name))
+        typed, identity = self.key.strip().lower(), credential_identity(kind, id, name)
+        return typed in (name, identity) or key_identity(typed) == identity
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,7 +276,9 @@ def _scan_package(
     if wanted.owner and (accounts is None or wanted.owner in accounts):
         digest = short_digest(wanted.owner, wanted.key)
         # A key may be named like an identity or a job, which must not hide those records.
-        is_name = wanted.key and ":" not in wanted.key and not wanted.job_source
+        is_name = wanted.key and not (
+            ":" in wanted.key or key_identity(wanted.key) or wanted.job_source
+        )
         if is_name and any(view.find(DownloadRecord, "name", digest)):
             return find("name", digest)
         return find("account", wanted.owner)
@@ -321,4 +327,8 @@ def _describe_limits(
             "You see only your own downloads and, for organizations that you administer, "
             "downloads of their packages or with their keys."
         )
+    if cluster_version.predates(view, "0.6.0"):
+        yield "Downloads from members that ran a release before 0.6.0 are missing."
+    if len(view.members()) > 1:
+        yield "A member without a quorum buffers its downloads, and loses them if it stops."
     yield from PERMANENT_LIMITS

@@ -182,7 +182,7 @@ def change(
     if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):
         cluster_version.require(tx, "0.2.0", "secret scan exemptions")
     if changed != rules:
-        _save_change(tx, origin, changed, now)
+        _save_change(tx, origin, rules, changed, now)
     return changed
 
 
@@ -197,12 +197,15 @@ def retain_inherited(tx: Transaction, origin: Origin, package: Package, now: dat
     if parent.approvals > own.approvals:
         changed = _with_approvals(tx, changed, origin, parent.approvals)
     if changed != own:
-        _save_change(tx, origin, changed, now)
+        _save_change(tx, origin, own, changed, now)
 
 
-def _save_change(tx: Transaction, origin: Origin, rules: PublishingRules, now: datetime) -> None:
+def _save_change(
+    tx: Transaction, origin: Origin, old: PublishingRules, rules: PublishingRules, now: datetime
+) -> None:
     _store(tx, rules)
     params = {"repository": rules.repository, "package": rules.package or None, **serialize(rules)}
+    params["changed"] = [name for name, value in serialize(old).items() if params[name] != value]
     organization = governing_organization(tx, rules.repository, rules.package)
     audit.record(tx, origin, "publishing.change", params, now, organization=organization)
 

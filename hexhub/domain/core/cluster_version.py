@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster import Member, View
+from hexhub.domain.core import settings
 from hexhub.errors import MemberTooOld
+from hexhub.formats.packages.version import sort_key
 
 SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.6.0": 5, "0.7.0": 6}
 
@@ -17,6 +19,12 @@ SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.6.0": 5, "0.7.0": 6}
 def all_members_run(view: View, release: str) -> bool:
     """Whether every current and future member runs this release or a later one."""
     return view.schema_number >= SCHEMA_OF_RELEASE[release]
+
+
+def predates(view: View, release: str) -> bool:
+    """Whether an earlier release created the hub, so that caveats about such releases apply."""
+    first = settings.get(view, settings.FIRST_RELEASE)
+    return first is None or sort_key(first.decode()) < sort_key(release)
 
 
 def oldest_release(stored: int) -> str:

@@ -16,7 +16,6 @@ from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.hub_config import config_items
 from hexhub.domain.hub_config.config_items import Name, kind_of
 from hexhub.domain.operations import sources
-from hexhub.formats.configuration.hub_config_file import Publishing
 from hexhub.schema import AppliedPart, AuditRecord
 
 RECORDS_MAX = 200
@@ -71,9 +70,12 @@ def _repository_items(row: AuditRecord, where: str) -> Iterator[tuple[str, Name]
             yield kind_of("trusted_only", of_package=True), (repository, name)
         case ["retention", "set" | "remove"], {"repository": repository, "package": name}:
             yield _setting("retention", repository, name)
-        case ["publishing", "change"], {"repository": repository, "package": name}:
-            # The record has every field, changed or not.
-            yield from (_setting(field, repository, name) for field in Publishing.__struct_fields__)
+        case ["publishing", "change"], {
+            "repository": repository,
+            "package": name,
+            "changed": fields,
+        }:
+            yield from (_setting(field, repository, name) for field in fields)
 
 
 def _setting(field: str, repository: str, package: str | None) -> tuple[str, Name]:

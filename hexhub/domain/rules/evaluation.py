@@ -23,6 +23,7 @@ from hexhub.formats.repository.registry_values import (
     RetirementReason,
     Severity,
 )
+from hexhub.formats.text.control_characters import without_controls
 from hexhub.schema import Rule
 
 
@@ -121,7 +122,7 @@ def _advisory(rule: Rule, package: RegistryPackage, release: RegistryRelease) ->
             return Verdict(True, rule, "it has an advisory that the registry does not name")
         advisory = package.advisories[index]
         if _severity(advisory) >= SEVERITIES.index(rule.value or "none"):
-            return Verdict(True, rule, f"it has the advisory {advisory.id}")
+            return Verdict(True, rule, f"it has the advisory {without_controls(advisory.id)}")
     if Contradiction.ADVISORY in release.contradiction:
         why = "the upstream's signed list shows an advisory that its registry entry lacks"
         return Verdict(True, rule, why)

@@ -206,12 +206,14 @@ def build_rule(
     kind = rule_names.stored_id(kind)
     repository, names = typed_names.split_package(str(pattern), repository, "pattern")
     if not isinstance(pattern, str) or not PATTERN.fullmatch(names):
-        errors["pattern"] = "must be a package's name, with * for any characters"
+        errors["pattern"] = (
+            "must be a package's name or REPOSITORY/NAME, such as acme/core, with * for any characters"
+        )
     if requirement is not None:
         try:
             Requirement.parse(str(requirement))
         except Malformed as error:
-            errors["requirement"] = str(error)
+            errors["requirement"] = f"{error}. Write a range as '>= 1.0.0 and < 1.4.1'"
     normalized: str | None = None
     try:
         normalized = _value(kind, value)

@@ -157,6 +157,8 @@ def _read_zip(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
 
 
 def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[str, object]]:
+    if data.startswith(b"\x1f\x8b"):
+        raise ValueError("the file is compressed with gzip: decompress it first")
     text = text_file.decode(data)
     if not text.strip():  # typically a failed download
         raise ValueError("the file is empty")
@@ -182,6 +184,8 @@ def read(value: object) -> Vulnerability:
     if not isinstance(value, dict):
         raise Malformed("an advisory must be an object")
     id = value.get("id")
+    if id is None and "vulns" in value:
+        raise Malformed("this is the result of a query: import its list `vulns` instead")
     if not isinstance(id, str) or not ID.fullmatch(id):
         raise Malformed("an advisory must have an id")
     modified = _timestamp(value, "modified", id)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple, TypeAlias
 
 IP_LENGTH_MAX = 64
@@ -14,6 +15,12 @@ def credential_identity(kind: str, id: str, name: str) -> str:
     A CI job is named by its source repository, because it can match several publishers.
     """
     return "" if kind == "password" else f"{kind}:{name if kind == 'publisher' else id}"
+
+
+def key_identity(text: str) -> str | None:
+    """Return the identity that `key:ID` from a log, or the bare ID from a CSV file, stands for."""
+    found = re.fullmatch(r"(?:key:)?([0-9a-f]{16})", text.strip().lower())
+    return f"key:{found[1]}" if found else None
 
 
 class Downloader(NamedTuple):

@@ -193,7 +193,8 @@ async def _publish(
         hub.files.unpacked.start_unpacking("package", release.outer_checksum)
     with hub.store.view() as view:
         value = render.release_published(hub, view, release)
-        is_new = published.is_new_package
+        # Only a public package has an `owner`, so the publisher has not forgotten the organization.
+        is_new = published.is_new_package and not (owner and release.repository == PUBLIC)
         if warning := private_names.find_warning(view, call.actor, release, is_new=is_new):
             responses.prepend_message(call, warning)
     return responses.resource(

@@ -73,8 +73,8 @@ notice set Soon --level fatal
 apply -f FOLDER/more.yaml
 """
 MANUAL_CHANGES = """
-org publishing acme --secret-scan block
-package publishing hexpm/acorn --secret-scan-ignore other/**
+org publishing acme --secret-scan block --approvals 0 --secret-scan-ignore a --no-require-ci-mapping
+package publishing hexpm/acorn --secret-scan-ignore other/** --approvals 0 --no-require-ci-mapping
 retention remove acme
 retention remove hexpm/acorn
 quota set acme --packages 1

@@ -367,7 +367,8 @@ async def test_a_form_that_changes_a_managed_item_names_the_file(scene):
     assert "hub.yaml manages" in page
 
 
-async def test_deleting_a_suspended_user_warns_that_the_suspension_ends(scene):
+async def test_deleting_a_suspended_user_warns_that_the_suspension_ends(scene, monkeypatch):
+    monkeypatch.setattr(scene.hub.hub.auth.sso, "settings", Mock())
     await scene.hub.user("vera")
     assert "suspended" not in (await scene.run("user delete vera --dry-run")).err
     await scene.run("user suspend vera")

@@ -14,6 +14,7 @@ import msgspec
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, ConnectionFailed, is_unknown_route
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options
+from hexhub.cli.security.rules import read_lock
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.dependencies import lockfile
@@ -66,12 +67,7 @@ class ExportSource:
     def locked_releases(self, path: Path) -> list[lockfile.LockedRelease]:
         """Return the releases of a lock file that this export must contain."""
         query = {"file": path.name} | ({"repository": self._selected} if self._selected else {})
-        try:
-            with path.open("rb") as file:
-                data = file.read(2 * lockfile.SIZE_MAX + 1)
-            lock = lockfile.read(path.name, data)
-        except (Malformed, OSError) as error:
-            raise Failed(f"{path}: {error}", ExitCode.USAGE) from None
+        _, data, lock = read_lock(str(path))
         if not lock.releases and not lock.external:
             return []
         rows = self._options.upload(f"{ROUTE}/lock", query, data)

@@ -9,6 +9,7 @@ from typing import Literal
 from aiohttp.web import StreamResponse
 
 from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import (
     emails,
     organization_keys,
@@ -18,11 +19,12 @@ from hexhub.domain.accounts import (
     users,
 )
 from hexhub.domain.accounts.missing_admins import HUB
-from hexhub.domain.auth import keys
+from hexhub.domain.auth import keys, typed_keys
 from hexhub.domain.core import validation
 from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid
+from hexhub.formats.repository.download_events import key_identity
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
@@ -37,7 +39,7 @@ routes = Routes(operator_pipeline)
 
 USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
     disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
-KEY = """{name: str, identity: str, permissions: [str], made_by=created_by: str|null,
+KEY = """{name: str, identity: str, owner: str, permissions: [str], made_by=created_by: str|null,
     revoke_at: time|null, created_at: time, used_at: time|null}"""
 RequestedPermission = dict[Literal["domain", "resource"], str | None]
 
@@ -188,6 +190,7 @@ def _key(view: View, key: Key) -> dict[str, object]:
     return {
         "name": key.name,
         "identity": identity_of_key(key),
+        "owner": key.owner,
         "permissions": [
             f"{p.domain}:{p.resource}" if p.resource else p.domain for p in key.permissions
         ],
@@ -224,7 +227,7 @@ async def create_key(
         hub.secret_hash(secret),
         call.now,
     )
-    warnings = key_warnings.renamed(name, key) + await key_warnings.missing_dependencies(hub, key)
+    warnings = await key_warnings.missing_dependencies(hub, key)
     with hub.store.view() as view:
         return {"key": _key(view, key), "secret": secret, "warnings": warnings}
 
@@ -241,22 +244,33 @@ def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
 @routes.get("/keys", allow=READ)
 @Spec(returns=[KEY], paginated=True)
 async def list_keys(
-    call: Call, *, user: Query[str | None], org: Query[str | None]
+    call: Call, *, user: Query[str | None], org: Query[str | None], id: Query[str | None]
 ) -> StreamResponse:
-    """List an owner's active keys."""
+    """List an owner's active keys or, with `id`, the active key that has this ID."""
+    if id:
+        found = await _select_key(call, user, org, id)
+        with call.hub.store.view() as view:
+            return list_response(call, [_key(view, found)])
     with call.hub.store.view() as view:
         owner = _owner(view, user, org)
         return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
 
 
+async def _select_key(call: Call, user: str | None, org: str | None, text: str) -> Key:
+    """Return the active key with this name or ID. An ID needs no owner. Raises NotFound."""
+    store = call.hub.store
+    with store.view() as view:
+        owner = _owner(view, user, org) if user or org or not key_identity(text) else None
+    return await table_scans.read_in_thread(store, typed_keys.find, owner, text, call.now)
+
+
 @routes.delete("/keys/{name}", allow=WRITE)
 @Spec(returns=({"key": KEY}, MATCH), may_be_empty=("org",))
 async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
-    """Revoke a key. `suggestions` names its namesakes that still work."""
-    with call.hub.store.view() as view:
-        owner = _owner(view, user, org)
+    """Revoke a key by its name or ID. `suggestions` names its namesakes that still work."""
+    found = await _select_key(call, user, org, call.path["name"])
     key = await call.hub.store.transact(
-        keys.revoke, operator_origin(call), owner, call.path["name"], call.now
+        keys.revoke, operator_origin(call), found.owner, found.name, call.now
     )
     match = await key_warnings.describe_revocation(call.hub, key)
     with call.hub.store.view() as view:

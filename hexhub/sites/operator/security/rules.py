@@ -60,7 +60,7 @@ async def list_rules(call: Call) -> StreamResponse:
 
 @routes.post("/rules", allow=WRITE)
 @Spec(
-    returns=(RULE, MATCH),
+    returns=(RULE, MATCH, "{matched_all: bool}"),
     body={
         "kind": str,
         "pattern": str | None,
@@ -71,11 +71,15 @@ async def list_rules(call: Call) -> StreamResponse:
     status=201,
 )
 async def add(call: Call) -> object:
-    """Add a rule. `matched` has up to 100 known releases that it blocks or allows."""
+    """Add a rule. `matched` has up to 100 known releases that it blocks or allows.
+
+    `matched_all` is false if the rule may affect other known releases.
+    """
     rule = await call.hub.store.transact(
         release_rules.add, operator_origin(call), _build_rule(call, call.body)
     )
-    return _rule_json(rule) | asdict(await rule_effects.describe(call.hub, rule))
+    match, is_complete = await rule_effects.describe(call.hub, rule)
+    return _rule_json(rule) | asdict(match) | {"matched_all": is_complete}
 
 
 @routes.get("/rules/review", allow=READ)

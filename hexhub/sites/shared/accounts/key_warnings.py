@@ -18,13 +18,6 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Key, Release, Requirement
 
 
-def renamed(requested: str, key: Key) -> list[str]:
-    """Return a warning if a new key did not receive the requested name."""
-    if key.name == requested:
-        return []
-    return [f"The new key is named {key.name}, because the key {requested} exists and still works."]
-
-
 async def describe_revocation(hub: Hub, key: Key) -> Match:
     """Name a revoked key's remaining namesakes, for a caller who may list its owner's keys."""
     return await table_scans.read_in_thread(

@@ -23,10 +23,12 @@ PACKAGES_MAX = 200
 """The number of packages whose releases are evaluated for one rule."""
 
 
-async def describe(hub: Hub, rule: Rule) -> Match:
-    """Return the known releases that a new rule blocks or, for an `allow` rule, allows."""
+async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
+    """Return the known releases that a new rule blocks or allows, and whether that list is whole."""
     (found,) = await _resolve(hub, [rule])
     match, targets = await _check(hub, rule, found, ()), _governed(found)
+    if len(targets) > PACKAGES_MAX and not rule.pattern.strip("*"):
+        return match, False  # the alphabetically first packages say nothing about a general rule
     overridden: list[str] = []
     for target in targets[:PACKAGES_MAX]:
         versions = await _selected_versions(hub, rule, target)
@@ -39,10 +41,9 @@ async def describe(hub: Hub, rule: Rule) -> Match:
     if overridden:
         outcome = "allows" if rule.kind == "deny" else "blocks"
         match.warn(f"Another rule takes precedence, and still {outcome} {abbreviate(overridden)}")
-    if len(targets) > PACKAGES_MAX or len(match.matched) > MATCHED_MAX:
-        del match.matched[MATCHED_MAX:]
-        match.warn(f"The list of releases is incomplete. Matching packages: {len(targets):,}")
-    return match
+    is_complete = len(targets) <= PACKAGES_MAX and len(match.matched) <= MATCHED_MAX
+    del match.matched[MATCHED_MAX:]
+    return match, is_complete
 
 
 async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
@@ -69,7 +70,9 @@ def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
     if (upstream := hub.upstreams.get(rule.repository)) is None:
         return
     if upstreams.is_organization(upstream.row):
-        match.warn("With a profile from before 0.7.0, mix still installs a cached copy")
+        with hub.store.view() as view:
+            if cluster_version.predates(view, "0.7.0"):
+                match.warn("With a profile from before 0.7.0, mix still installs a cached copy")
     else:
         match.warn(
             "The vendor's signed registry still lists blocked releases, so clients still select "

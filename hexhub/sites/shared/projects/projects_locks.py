@@ -133,7 +133,9 @@ async def identify(
     if len(data) > SIZE_MAX:
         raise TooLarge(TOO_LARGE)
     if not data.strip():
-        raise BadRequest("the body is empty: send the lock file, as curl -T mix.lock does")
+        raise BadRequest(
+            "the lock file is empty: fetch the dependencies first. With curl, send it with -T mix.lock"
+        )
     try:
         # The name only improves the error for TOML; a file without entries must not pass by name.
         lock = await _parse(PurePath(path).name if path.endswith(".toml") else "", data)

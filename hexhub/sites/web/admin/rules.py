@@ -117,9 +117,10 @@ async def add_rule(call: Call) -> StreamResponse:
         await call.hub.store.transact(release_rules.add, call.origin, rule)
     except NotFound as error:
         return _rules(call, status=422, errors={"pattern": f"cannot be used: {error}"})
-    match = await rule_effects.describe(call.hub, rule)
+    match, is_complete = await rule_effects.describe(call.hub, rule)
     verb = "allows" if rule.kind == "allow" else "blocks"
-    effect = f" It {verb} {abbreviate(match.matched)}." if match.matched else ""
+    extent = "" if is_complete else "at least "
+    effect = f" It {verb} {extent}{abbreviate(match.matched)}." if match.matched else ""
     return pages.redirect("/admin/rules", message=f"Rule added.{effect}", warnings=match.warnings)
 
 

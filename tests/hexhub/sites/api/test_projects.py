@@ -81,7 +81,7 @@ async def test_a_project_lists_the_changes_between_lock_files(hub: TestHub, mara
 @pytest.mark.parametrize(
     ("lock", "message"),
     [
-        (b"", "the body is empty"),
+        (b"", "the lock file is empty"),
         (b"<html>no</html>", "not a complete mix.lock, rebar.lock or manifest.toml"),
         (AFFECTED.replace(b"%{\n", b"%{\n<<<<<<< HEAD\n"), "line 2: an unresolved merge conflict"),
         (b'%{"a": {:hex, :"../a", "1", "x"}}', "not a Hex package"),

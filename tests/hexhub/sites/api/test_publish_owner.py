@@ -85,3 +85,8 @@ async def test_the_first_release_has_its_organizations_secret_scan(mara):
     leaking = package("oak", text="AKIA" + "QZXJ4KWM7RTB2NVD")
     assert (await mara.post("/api/publish?owner=acme", data=leaking)).status == 422
     assert (await mara.post("/api/publish?owner=globex", data=leaking)).status == 201
+
+
+async def test_an_explicit_owner_causes_no_warning(mara):
+    response = await publish(mara, "acme")
+    assert (response.status, response.headers.get("X-Hex-Message")) == (201, None)
