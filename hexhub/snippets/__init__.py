@@ -40,6 +40,10 @@ class Snippet:
         return bool(self.file) and not self.file.startswith("~")
 
 
+def _plain(form: Callable[[str, Target], str], target: Target) -> str:
+    return form("mix", target.with_plain_setup())
+
+
 CATALOG = {
     **{
         f"{tool}-{form.__name__}": Snippet(partial(form, tool), file)
@@ -52,6 +56,11 @@ CATALOG = {
             (setups.ci, ""),
         )
     },
+    "plain-laptop": Snippet(partial(_plain, setups.laptop)),
+    "plain-undo": Snippet(partial(_plain, setups.undo)),
+    "plain-docker": Snippet(partial(_plain, setups.docker), "Dockerfile"),
+    "plain-ci": Snippet(partial(_plain, setups.ci)),
+    "mix-nix": Snippet(setups.nix, "package.nix"),
     "profile": Snippet(recipes.laptop_profile),
     "profile-machine": Snippet(commands.profile_machine),
     "profile-status": Snippet(commands.profile_status),

@@ -19,12 +19,11 @@ FORGEJO_CHECKOUT = "- uses: actions/checkout@v4\n"
 """Later versions require Node.js 24, and a Forgejo job uses the older one from Debian."""
 SETUP_BEAM = """\
 - uses: erlef/setup-beam@v1
-  env:
-    HUB_PROFILE: "off"
-  with:
+{env}  with:
     otp-version: "27"
     elixir-version: "1.18"
 """
+PROFILE_OFF = '  env:\n    HUB_PROFILE: "off"\n'
 """The action runs mix in the project before the setup, which the selector of 0.6.0 would stop."""
 SECRET_ENV = "  env:\n    HUB_KEY: ${{ secrets.HUB_KEY }}\n"
 GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TAG\n"
@@ -69,7 +68,7 @@ def github_workload(target: Target) -> str:
 
 def _github_steps(target: Target) -> str:
     mirror = f"    hexpm-mirrors: {target.url}\n" if target.has_upstream else ""
-    return CHECKOUT + SETUP_BEAM + mirror
+    return CHECKOUT + SETUP_BEAM.format(env="" if target.prefers_plain else PROFILE_OFF) + mirror
 
 
 def _github_with_id_token(target: Target, step: str) -> str:

@@ -144,14 +144,9 @@ def mirror_variables(target: Target) -> str:
     return f"HEX_CDN={target.url} HEX_BUILDS_URL={target.url}"
 
 
-def mix_mirror(target: Target) -> str:
-    """The command that makes mix fetch public packages from the mirror."""
-    return f"mix hex.config mirror_url {target.url}"
-
-
 def mirror(target: Target) -> str:
     """The commands that point mix and rebar3 at the mirror."""
-    return f"export {mirror_variables(target)}\n{mix_mirror(target)}"
+    return f"export {mirror_variables(target)}\n{recipes.use_mirror(target)}"
 
 
 def mirror_builds(target: Target) -> str:

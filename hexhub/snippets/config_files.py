@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from hexhub.domain.catalog import snippets as dependencies
 from hexhub.formats.git import git_names
 from hexhub.schema import Release
-from hexhub.snippets import commands, setup_script
+from hexhub.snippets import commands, recipes, setup_script
 from hexhub.snippets.target import Target
 
 
@@ -115,7 +115,7 @@ def mirror_dockerfile(target: Target) -> str:
     return (
         f"ENV {commands.mirror_variables(target)}\n"
         f"RUN {commands.mirror_builds(target)}\n"
-        f"RUN {commands.mix_mirror(target)} && mix deps.get"
+        f"RUN {recipes.use_mirror(target)} && mix deps.get"
     )
 
 
@@ -126,12 +126,12 @@ def _mcp_servers(target: Target, variable: str) -> dict[str, object]:
 
 def mcp(target: Target) -> str:
     """The JSON that registers the hub with an MCP client."""
-    return json.dumps({"mcpServers": _mcp_servers(target, "HUB_KEY")}, indent=2)
+    return json.dumps({"mcpServers": _mcp_servers(target, "HUB_MCP_KEY")}, indent=2)
 
 
 def mcp_cursor(target: Target) -> str:
     """The MCP configuration in Cursor's variable syntax."""
-    return json.dumps({"mcpServers": _mcp_servers(target, "env:HUB_KEY")}, indent=2)
+    return json.dumps({"mcpServers": _mcp_servers(target, "env:HUB_MCP_KEY")}, indent=2)
 
 
 def mcp_vscode(target: Target) -> str:

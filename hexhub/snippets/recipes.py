@@ -3,8 +3,8 @@
 Steps are shell commands that run in order, and stop at the first failure. Outside a laptop, they
 read the API key from the variable HUB_KEY.
 
-mix and rebar3 use `setup_script`. Its profile replaces hex.pm, so on a hub without an upstream, mix
-only adds the private repositories.
+mix and rebar3 use `setup_script`, whose profile replaces hex.pm. mix also has the plain setup, which
+uses only Hex's own commands, and is the default on a hub without an upstream.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ IMAGE_PROFILE = "/var/tmp/hexhub"
 """Writable by any user. ENV cannot refer to the home directory."""
 MIX_IMAGE_FETCH = "mix deps.get ${MIX_ENV:+--only $MIX_ENV}"
 GLEAM_KEY_FILE = "~/.hexhub-git-key"
+"""The prefix of each hub's file. Up to 0.7.0, all hubs shared a file of this name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +43,14 @@ class Recipe:
     image_downloads: Mapping[str, str] = field(default_factory=dict)
     """The path for each URL. Slim images lack curl."""
     image_variables: Mapping[str, str] = field(default_factory=dict)
+    configure: Sequence[str] = ()
+    """Configures a disposable shell for a builder that provides the tools, and then fetches."""
 
 
 def mix(target: Target) -> Recipe:
     """Return the steps for mix. They are the same for Hex 2.0 to 2.6."""
     if not replaces_hexpm(target):
-        return _private_repositories(target)
+        return _plain(target)
     # rebar3 downloads a dependency's plugins while compiling it, which then needs the key.
     with_key = [] if target.anonymous_read else ["mix deps.compile"]
     return _with_profile(target, "mix deps.get", [MIX_IMAGE_FETCH, *with_key])
@@ -69,6 +72,7 @@ def _with_profile(target: Target, fetch: str, fetch_in_image: Sequence[str]) -> 
         undo=[f"{saved} undo"],
         project=[fetch],
         job=[*machine_profile(target), fetch],
+        configure=machine_profile(target, " --no-install"),
         image_fetch=[
             f"escript {IMAGE_SCRIPT}{arguments} --dir {IMAGE_PROFILE}",
             f". {IMAGE_PROFILE}/env.sh",
@@ -96,9 +100,10 @@ def laptop_profile(target: Target) -> str:
     return " &&\n".join(_run_script(target, _name_organizations(named), key))
 
 
-def machine_profile(target: Target) -> list[str]:
+def machine_profile(target: Target, options: str = "") -> list[str]:
     """Return the commands that create a profile, and select it for every project."""
-    return [*_run_script(target, _unattended_arguments(target)), f". {_profile(target)}/env.sh"]
+    arguments = _unattended_arguments(target) + options
+    return [*_run_script(target, arguments), f". {_profile(target)}/env.sh"]
 
 
 def saved_script(target: Target) -> str:
@@ -128,9 +133,14 @@ def _name_organizations(organizations: Sequence[str]) -> str:
     return (" setup" if is_ambiguous else "") + "".join(f" {name}" for name in organizations)
 
 
-def _private_repositories(target: Target) -> Recipe:
+def _plain(target: Target) -> Recipe:
+    mirror, undo, variables = [], [], {}
+    if target.has_open_mirror:
+        mirror, undo = [use_mirror(target)], ["mix hex.config mirror_url --delete"]
+        variables = {"HEX_CDN": target.url}  # for the plugins of dependencies that rebar3 builds
+    exports = [f"export {name}={value}" for name, value in variables.items()]
     install = install_builds(target)
-    add = _add_repositories(target, KEY)
+    add = [*_add_repositories(target, KEY), *mirror]
     fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
     if target.has_sources:
         # The libraries download what the hub lacks, as they would without it.
@@ -138,13 +148,20 @@ def _private_repositories(target: Target) -> Recipe:
         fetch += [*download, f"{{ {run} || echo 'The build will download the missing files.'; }}"]
     in_image = [MIX_IMAGE_FETCH if step == "mix deps.get" else step for step in fetch]
     return Recipe(
-        laptop=_add_repositories(target, target.read_key),
-        undo=[f"mix hex.repo remove {name}" for name in _private_names(target)],
+        laptop=[*_add_repositories(target, target.read_key), *mirror],
+        undo=[*undo, *(f"mix hex.repo remove {name}" for name in _private_names(target))],
         project=[f"export HUB_KEY={target.read_key}", *fetch],
-        job=[*install, *add, *fetch],
-        image=install,
+        job=[*exports, *install, *add, *fetch],
+        configure=add,
+        image=[*install, *mirror],
         image_fetch=['export HEX_HOME="$(mktemp -d)"', *add, *in_image, 'rm -r "$HEX_HOME"'],
+        image_variables=variables,
     )
+
+
+def use_mirror(target: Target) -> str:
+    """Return the command that makes mix fetch public packages from the transparent mirror."""
+    return f"mix hex.config mirror_url {target.url}"
 
 
 def _add_repositories(target: Target, key: str) -> list[str]:
@@ -160,8 +177,8 @@ def _private_names(target: Target) -> list[str]:
 
 
 def replaces_hexpm(target: Target) -> bool:
-    """Whether mix fetches public packages from the hub. Without an upstream, it lacks hex.pm's."""
-    return target.has_upstream or not target.private
+    """Whether mix uses the profile. Without an upstream, that lacks hex.pm's packages."""
+    return not target.prefers_plain and (target.has_upstream or not target.private)
 
 
 def install_builds(target: Target) -> list[str]:
@@ -194,14 +211,19 @@ def gleam(target: Target) -> Recipe:
     """Return the steps for Gleam, which can fetch only Git dependencies from the hub."""
     laptop, undo, job = [], [], []
     if target.needs_key:
+        file = f"{GLEAM_KEY_FILE}-{setup_script.profile_name(target.url)}"
         laptop = [
             "umask 077",
-            f"echo {target.read_key} > {GLEAM_KEY_FILE}",
-            _git_credentials(target, "--global", f"$(cat {GLEAM_KEY_FILE})"),
+            f"echo {target.read_key} > {file}",
+            *_git_credentials(target, "--global", f"$(cat {file})"),
         ]
-        undo = [f"git config --global --unset credential.{target.url}.helper"]
-        undo.append(f"rm {GLEAM_KEY_FILE}")
-        job = [_git_credentials(target, "--global", "$HUB_KEY")]
+        undo = [
+            f"git config --global --unset-all credential.{target.url}.helper",
+            f"rm -f {file}",
+            # Another hub's helper may still read the shared file.
+            f"git config --list | grep -qF '{GLEAM_KEY_FILE})' || rm -f {GLEAM_KEY_FILE}",
+        ]
+        job = _git_credentials(target, "--global", "$HUB_KEY")
     fetch = [*_git_settings(target, "manifest.toml"), "gleam deps download"]
     key = [] if target.anonymous_mirror else [f"export HUB_KEY={target.read_key}"]
     return Recipe(
@@ -218,12 +240,17 @@ def _git_settings(target: Target, lock: str) -> list[str]:
         "settings=$(mktemp)",
         f'curl -fsS --retry 10{auth} $(test ! -f {lock} || echo -T {lock}) -o "$settings"'
         f" {target.url}/sources/-/gitconfig",
-        *([_git_credentials(target, '-f "$settings"', "$HUB_KEY")] if auth else []),
+        *(_git_credentials(target, '-f "$settings"', "$HUB_KEY") if auth else []),
         'export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=include.path GIT_CONFIG_VALUE_0="$settings"',
     ]
 
 
-def _git_credentials(target: Target, file: str, key: str) -> str:
+def _git_credentials(target: Target, file: str, key: str) -> list[str]:
     """A helper rather than a header, which Git would also send to the target of a redirect."""
     helper = f"!f() {{ echo username={git_names.NETRC_LOGIN}; echo password={key}; }}; f"
-    return f"git config {file} credential.{target.url}.helper '{helper}'"
+    setting = f"credential.{target.url}.helper"
+    # The empty value resets the user's other helpers, which would store the key.
+    return [
+        f"git config {file} --replace-all {setting} ''",
+        f"git config {file} --add {setting} '{helper}'",
+    ]

@@ -1,8 +1,9 @@
-"""Formats a tool's recipe for the place where it runs: a laptop, a Docker build or a CI job."""
+"""Formats a tool's recipe for the place where it runs: a laptop, Docker, Nix or a CI job."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from textwrap import indent
 
 from hexhub.snippets import recipes
 from hexhub.snippets.recipes import Recipe
@@ -48,6 +49,31 @@ def docker(tool: str, target: Target) -> str:
 def ci(tool: str, target: Target) -> str:
     """The commands of a CI job that has any key in HUB_KEY."""
     return "\n".join(["set -e", *job_steps(tool, target)])
+
+
+def nix(target: Target) -> str:
+    """The attributes of nixpkgs' `mixRelease` that fetch dependencies, with any key in HUB_KEY."""
+    steps = "\n".join(['export HOME="$TMPDIR"', *recipes.mix(target).configure])
+    # fetchMixDeps discards these two attributes if they are among its arguments.
+    overrides, build = "", ""
+    if target.needs_key:
+        overrides += '  impureEnvVars = old.impureEnvVars ++ [ "HUB_KEY" ];\n'
+    if recipes.replaces_hexpm(target):
+        overrides += (
+            "  nativeBuildInputs = old.nativeBuildInputs ++ [ curl beamPackages.erlang ];\n"
+        )
+        build = 'HUB_PROFILE = "off";'
+    return f"""\
+mixFodDeps = (beamPackages.fetchMixDeps {{
+  pname = "${{pname}}-deps";
+  inherit src version;
+  hash = lib.fakeHash;
+}}).overrideAttrs (old: {{
+{overrides}  postConfigure = ''
+{indent(steps, "    ")}
+  '';
+}});
+{build}"""
 
 
 def job_steps(tool: str, target: Target) -> list[str]:

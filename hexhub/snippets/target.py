@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hexhub.schema import PUBLIC
 
@@ -55,6 +55,17 @@ class Target:
     has_sources: bool = False
     """Whether the hub mirrors Git dependencies, NIFs and tools."""
     anonymous_mirror: bool = True
+    prefers_plain: bool = False
+    """Whether the reader chose the plain setup for mix instead of the profile."""
+
+    def with_plain_setup(self) -> Target:
+        """Return the target for the plain setup, which sends no key for public packages."""
+        return replace(self, prefers_plain=True, anonymous_read=True)
+
+    @property
+    def has_open_mirror(self) -> bool:
+        """Whether the transparent mirror is usable. Clients send no key to a mirror."""
+        return self.has_upstream and self.anonymous_mirror
 
     @property
     def organizations(self) -> tuple[str, ...]:

@@ -41,8 +41,8 @@ from tests.support.processes import Started
 
 LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
-TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate"
-"""By test_complete_setup.py and test_developer_guide.py, or only for the public repository."""
+TESTED_ELSEWHERE = "Plain setup|One private repository|Transparent mirror|Renovate"
+"""By test_plain_setup.py and test_developer_guide.py, or only for the public repository."""
 
 
 def library(name, **requirements):

@@ -43,6 +43,13 @@ def docker_steps(dockerfile, secret_file):
     return steps
 
 
+def nix_hook(attributes):
+    """The shell commands of the Nix recipe. They must contain nothing that Nix interpolates."""
+    _, hook, _ = attributes.split("''")
+    assert "${" not in hook
+    return hook
+
+
 def with_options(script, options):
     """The script with further options for the setup command."""
     return re.sub(r"escript (/var/tmp/|\$HOME/)?hexhub-setup", rf"\g<0> {options}", script)

@@ -19,4 +19,5 @@ EVERYTHING = replace(
     other_organizations=("zeta",),
     vendors=(Vendor("oban", "acme"), Vendor("globex", "zeta", is_organization=True)),
 )
-TARGETS = (PRIVATE, PUBLIC, CLOSED, NO_UPSTREAM, EVERYTHING)
+PLAIN = PRIVATE.with_plain_setup()
+TARGETS = (PRIVATE, PLAIN, PUBLIC, CLOSED, NO_UPSTREAM, EVERYTHING)

@@ -18,12 +18,14 @@ from tests.hexhub import hubs
 from tests.hexhub.snippets.example_targets import (
     EVERYTHING,
     NO_UPSTREAM,
+    PLAIN,
     PRIVATE,
     PUBLIC,
     SECRET,
     TARGETS,
 )
 from tests.programs import require
+from tests.support import setup_page
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -45,6 +47,11 @@ def dockerfile(files):
             instruction, _, rest = line.partition(" ")
             assert instruction in ("RUN", "ADD", "ENV")
             check("sh", "-nc", re.sub(r"^--(mount|chmod)=\S+", "", rest))
+
+
+def nix(files):
+    for file in files:
+        check("sh", "-nc", setup_page.nix_hook(file.read_text()))
 
 
 def erlang(files):
@@ -82,6 +89,7 @@ def forgejo(files):
 VALIDATORS = {
     r"^$": shell,
     r"Dockerfile": dockerfile,
+    r"\.nix$": nix,
     r"\.config$": erlang,
     r"mix\.exs": elixir,
     r"config\.exs": formatted_elixir,
@@ -150,6 +158,18 @@ def test_an_organization_with_the_name_of_a_command_does_not_run_it():
 def test_mix_keeps_hexpm_if_the_hub_has_only_private_packages_to_offer():
     for place in ("laptop", "docker", "ci", "undo"):
         assert not re.search("hexpm|api_url|deauth|MIRROR", render(f"mix-{place}", NO_UPSTREAM))
+
+
+@pytest.mark.parametrize(
+    "name", ["mix-laptop", "mix-docker", "mix-ci", "mix-nix", "github-fetch", "gitlab-trusted"]
+)
+def test_the_plain_setup_runs_no_script_and_uses_only_an_open_mirror(name):
+    text = render(name, PLAIN)
+    assert "hex.repo add acme" in text
+    assert f"mirror_url {PLAIN.url}" in text
+    assert not re.search("hexhub-setup|HUB_PROFILE", text)
+    for setting in ("has_upstream", "anonymous_mirror"):
+        assert not re.search("mirror_url|HEX_CDN", render(name, replace(PLAIN, **{setting: False})))
 
 
 def test_a_publishing_job_adds_only_the_repositories_that_its_key_reads():

@@ -18,7 +18,10 @@ from hexhub.sites.web.guides.manual import Page, SnippetBlock
 TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
 """Snippets that fetch from the root URL, to which clients send no key."""
 MIRROR = TRANSPARENT_MIRROR | {"mirror-builds"}
-PRIVATE_ONLY = frozenset({"mix-repository", "organization-dependency", "organization-key"})
+PRIVATE_ONLY = frozenset(
+    {"mix-repository", "organization-dependency", "organization-key"}
+    | {name for name in snippets.CATALOG if name.startswith("plain-")}
+)
 """Snippets that have no variant for the public repository."""
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
 NOT_NEEDED = "Public packages on this hub need no API key, so you can skip this step."

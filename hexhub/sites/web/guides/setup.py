@@ -190,6 +190,7 @@ async def _page(
         place=_choice(call, "place", setup_panels.PLACES, "laptop"),
         panels=setup_panels.panels(target, entries),
         organization_style=setup_panels.organization_style(target) if target.private else [],
+        plain_setup=setup_panels.plain_setup(target),
         sections=setup_panels.sections(target),
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),

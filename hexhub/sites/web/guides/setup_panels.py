@@ -34,6 +34,9 @@ REBAR3_ORGANIZATIONS_NOTE = (
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
+NIX_NOTE = (
+    "Add these attributes to mixRelease, and replace lib.fakeHash with the hash that Nix reports."
+)
 MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
 
 
@@ -78,6 +81,21 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
     return found
 
 
+def plain_setup(target: Target) -> dict[str, list[Step]]:
+    """Return the steps of the plain setup by heading, if the hub offers it beside the profile."""
+    if not target.has_open_mirror:
+        return {}
+    plain = target.with_plain_setup()
+    return {
+        "Laptop": [*_laptop(plain, "mix"), _dependency(plain, "mix", None)],
+        "Publish a package": _publish(plain, "mix"),
+        "Docker": [_docker(plain, "mix")],
+        "CI": [_ci(plain, "mix")],
+        **_mix_workflows(plain),
+        "Undo the setup": [_step(plain, "mix-undo", "Remove the configuration")],
+    }
+
+
 def _uses_profile(target: Target, tool: str) -> bool:
     return tool == "rebar3" or (tool == "mix" and recipes.replaces_hexpm(target))
 
@@ -105,16 +123,18 @@ def organization_style(target: Target) -> list[Step]:
 def sections(target: Target) -> dict[str, dict[str, list[Step]]]:
     """Return the folded steps of each section after the panels, by heading."""
     partial = {}
-    if target.private:
+    if target.private and not target.has_open_mirror:
         note = "mix then fetches public packages from hex.pm, without the hub's cache and rules."
         step = _step(target, "mix-repository", f"Add {target.repository} to mix", note)
         partial["One private repository only"] = [step]
-    if target.has_upstream and target.anonymous_mirror:
+    if target.has_open_mirror:
         note = (
             "Serves only hex.pm packages, with their original signatures and without an API key. "
-            "Use it instead of the setup above, not in addition."
+            "It applies to every mix and rebar3 project that does not select the profile."
         )
-        partial["Transparent mirror only"] = [_step(target, "mirror", "Use the mirror", note)]
+        partial["Transparent mirror for mix and rebar3"] = [
+            _step(target, "mirror", "Use the mirror", note)
+        ]
     bots = dependency_bots.bot_steps(target)
     return {
         "Alternatives": partial,
@@ -124,7 +144,9 @@ def sections(target: Target) -> dict[str, dict[str, list[Step]]]:
         },
         "Assistants": {
             "MCP server": [
-                _step(target, "mcp", "Add the server", f"Set HUB_KEY in your shell. {MCP_NOTE}"),
+                _step(
+                    target, "mcp", "Add the server", f"Set HUB_MCP_KEY in your shell. {MCP_NOTE}"
+                ),
                 _step(target, "mcp-cursor", "Add the server"),
                 _step(target, "mcp-vscode", "Add the server"),
                 _step(target, "mcp-stdio", "Connect over standard input and output"),
@@ -262,14 +284,25 @@ def _prepare_mix_publish(target: Target) -> list[Step]:
     return [*steps, _step(target, "mix-publish-guard", "Prevent publishing to hex.pm", GUARD_NOTE)]
 
 
+def _trusted_title(target: Target) -> str:
+    return f"{_publish_title(target)} without a stored secret"
+
+
 def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
-    trusted = f"{_publish_title(target)} without a stored secret"
-    check = gate(target.url, target.repository, closed=not target.anonymous_read)
     if tool == "gleam":
         note = f"HUB_TOKEN is the CI job's ID token. {TRUSTED_NOTE}"
-        return {"Trusted publishing": [_step(target, "gleam-trusted", trusted, note)]}
+        return {
+            "Trusted publishing": [_step(target, "gleam-trusted", _trusted_title(target), note)]
+        }
     if tool == "rebar3":
         return {}
+    check = gate(target.url, target.repository, closed=not target.anonymous_read)
+    return {**_mix_workflows(target), "Vulnerability gate": [check]}
+
+
+def _mix_workflows(target: Target) -> dict[str, list[Step]]:
+    trusted = _trusted_title(target)
+    nix_key = _key_note(target, "Set HUB_KEY in the environment of the Nix daemon.")
     workload = _step(
         target,
         "github-workload",
@@ -281,12 +314,12 @@ def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
             _step(target, "github-fetch", "Run the tests"),
             _step(target, "github-trusted", trusted, TRUSTED_NOTE),
             # Hex sends this credential only to organizations, so public packages must be open.
-            *([workload] if target.anonymous_read else []),
+            *([workload] if target.anonymous_read and not target.prefers_plain else []),
         ],
         "GitLab CI": [
             _step(target, "gitlab-fetch", "Run the tests"),
             _step(target, "gitlab-trusted", trusted, TRUSTED_NOTE, "The tag must be protected."),
         ],
         "Forgejo Actions": [_step(target, "forgejo-trusted", trusted, TRUSTED_NOTE)],
-        "Vulnerability gate": [check],
+        "Nix": [_step(target, "mix-nix", "Fetch dependencies", NIX_NOTE, nix_key)],
     }

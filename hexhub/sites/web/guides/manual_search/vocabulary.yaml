@@ -328,6 +328,8 @@ topics:
     unsubscribe, SES, email not verified, verify email address, verification link, invitation email,
     password reset email, test email, spam, Gmail, notification preferences
   webhooks#feeds-and-badges: RSS, Atom, subscribe, follow a package, README badge, version badge, shields
+  plain-setup: >-
+    without the script, no setup script, without a profile, manual setup, publish guard
   gleam: >-
     gleam publish, gleam add, gleam.toml, manifest.toml, Git dependency, netrc, Gleam errors,
     upload tarball with curl
