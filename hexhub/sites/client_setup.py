@@ -86,6 +86,7 @@ async def profile(call: Call) -> StreamResponse:
         {
             "fingerprint": hub.keys.fingerprint,
             "has_upstream": hub.mirror is not None,
+            "has_open_mirror": hub.mirror is not None and hub.anonymous.reads_mirror,
             "organizations": [*organizations, *packages],
             "packages": packages,
             "vendors": vendors,

@@ -34,9 +34,14 @@ def rebar3_selector(target: Target) -> str:
 
 def mix_options(target: Target) -> str:
     """The project options beside a selector. Alone, `api_url` would apply to a hex.pm sign-in."""
-    return (
-        f'hex: [api_url: "{target.url}/api"],\naliases: ["deps.get": ["loadconfig", "deps.get"]],'
-    )
+    return f"""\
+hex: [api_url: "{target.url}/api"],
+aliases: [
+  "deps.get": [
+    {setup_script.LOAD_SELECTOR},
+    "deps.get"
+  ]
+],"""
 
 
 def mix_publish_guard(target: Target) -> str:

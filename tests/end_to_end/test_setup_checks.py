@@ -8,7 +8,7 @@ import pytest
 
 from hexhub.snippets import setup_script
 from tests.end_to_end.setup_lab import replace_in
-from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
+from tests.end_to_end.used_laptop import HUB, SAVED, SECOND, Laptop, running_world
 from tests.hexhub.http import certificates
 from tests.support import setup_page
 
@@ -30,28 +30,70 @@ def assert_both_fail(laptop, *messages):
         assert (output.code, "succeeded" in output.text) == (1, False), output.text
         assert all(each in output.text for each in messages), output.text
         assert "UNSAFE" not in output.text
+        assert "plain setup" not in output.text  # this hub's mirror is closed
+
+
+def replace_signatures(world, host):
+    """Serve hex.pm's signatures to the clients, but not to the script."""
+    hub = world.network.servers[host]
+
+    def respond(request):
+        file = world.registry.files.get(request.path.removeprefix("/repo").replace("s/acme", ""))
+        if request.headers["user-agent"] == "hexhub-setup" or file is None:
+            return hub(request)
+        return 200, {}, file
+
+    return world.network.replaced(host, respond)
 
 
 def test_a_client_that_rejects_the_signature_fails_despite_its_cache(world, laptop):
     assert laptop.set_up().count("fetched and verified") == 2
     assert not any("tarballs" in each.path for each in laptop.requests)
     laptop.assert_uses(HUB)
-    hub = world.network.servers[HUB]
 
-    def other_signature(request):
-        if request.headers["user-agent"] == "hexhub-setup":
-            return hub(request)
-        return (
-            200,
-            {},
-            world.registry.files[request.path.removeprefix("/repo").replace("s/acme", "")],
-        )
-
-    with world.network.replaced(HUB, other_signature):
+    with replace_signatures(world, HUB):
         versions = setup_script.NEWEST_HEX, setup_script.NEWEST_REBAR3
         assert_both_fail(laptop, *(f"{each} is the newest version" for each in versions))
         printed = laptop.run(f"{SAVED} --no-install --no-check")
     assert ("no fetch was checked" in printed, "succeeded" in printed) == (True, False)
+
+
+def test_a_signature_error_names_the_plain_setup_of_an_open_mirror(world, laptop):
+    laptop.run(f"curl -fsSo /dev/null https://{SECOND}/repo/packages/ex_open")
+    with replace_signatures(world, SECOND):
+        job = world.block("mix, CI: Run", SECOND)
+        output = laptop.try_run(f"export HUB_KEY={world.key(SECOND)}\n{job}")
+    assert (output.code, f"{SECOND}/setup#plain-setup" in output.text) == (1, True), output.text
+
+
+def test_unknown_output_of_hex_neither_stops_a_job_nor_passes(world, laptop):
+    mix = shutil.which("mix", path=laptop.environment["PATH"])
+    laptop.write("shims/mix", f'#!/bin/sh\n{mix} "$@" 2>&1 | tr a-z b-za\n')
+    laptop.run("chmod +x ~/shims/mix")
+    laptop.environment["PATH"] = f"{laptop.home}/shims:{laptop.environment['PATH']}"
+
+    printed = laptop.run(f"export HUB_KEY={world.key()}\n{world.block('mix, CI: Run')}")
+
+    assert ("no fetch was checked" in printed, "succeeded" in printed) == (True, False)
+    assert (laptop.directory / "deps/ex_core").is_dir()
+
+
+def test_a_blocked_private_dependency_fails(world, laptop):
+    laptop.run("rm rebar.config")
+    laptop.set_up()
+    world.hubs[HUB].command("rules", "deny", "ex_core", "--repository", "acme")
+    try:
+        assert_both_fail(laptop, "is blocked")
+    finally:
+        world.hubs[HUB].command("rules", "remove", "deny ex_core", "--repository", "acme")
+
+
+def test_a_mix_project_is_not_warned_about_rebar3_or_the_plain_setup(world, laptop):
+    laptop.run(f"rm -r rebar.config ~/.config; mix hex.repo add acme https://{HUB}/repos/acme")
+    assert not re.search("rebar3|older", laptop.set_up())
+
+    laptop.write("work/deps/native/rebar.config", "{plugins, [builder]}.\n")
+    assert "Make rebar3 trust" in laptop.set_up()
 
 
 def test_a_project_that_mix_cannot_fetch_fails(laptop):

@@ -62,7 +62,11 @@ def without_installation(script):
 
 
 def selector_of_0_6_0(url):
-    file = releases.check_out(releases.V0_6_0) / "hexhub/snippets/setup_script/selector.exs"
+    return released_selector(releases.V0_6_0, url)
+
+
+def released_selector(release, url):
+    file = releases.check_out(release) / "hexhub/snippets/setup_script/selector.exs"
     return file.read_text().replace("@NAME@", profile_name(url)).replace("@PUBLIC_URL@", url)
 
 

@@ -18,7 +18,7 @@ from hexhub.formats.git import git_names
 
 SECTIONS = (
     *("main", "hub", "http", "profile", "machine", "authorities", "project", "project_checks"),
-    *("edits", "fetch_check", "tools", "programs", "old_setup", "common"),
+    *("edits", "fetch_check", "mix_check", "tools", "programs", "old_setup", "common"),
 )
 NEWEST_HEX, NEWEST_REBAR3 = "2.6.0", "3.28.0"
 """The newest clients that are known to accept the hub's RSA key for `hexpm`."""
@@ -27,7 +27,7 @@ COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help
 MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"
 EMBEDDED = (
     *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
-    *("config_path.exs", "mix_edits.exs", "fetch_check.exs"),
+    *("config_path.exs", "mix_edits.exs", "project_dependencies.exs", "fetch_check.exs"),
     *(MIX_SELECTOR, REBAR3_SELECTOR),
 )
 STRAY_VARIABLES = (
@@ -40,6 +40,8 @@ READING_TASKS = (
     "hex[.](info|search|docs|package|outdated|user whoami|owner (list|packages))"
 )
 """Matches the arguments with which mix only reads the API, and so receives a laptop's key."""
+LOAD_SELECTOR = 'fn _ -> Process.get(:hub_selected) || Mix.Task.run("loadconfig") end'
+"""The first step of the `deps.get` alias. A second `loadconfig` would discard `runtime.exs`."""
 
 
 def profile_name(url: str) -> str:
@@ -77,6 +79,7 @@ def render_file(
         "NEWEST_HEX": NEWEST_HEX,
         "NEWEST_REBAR3": NEWEST_REBAR3,
         "READING_TASKS": READING_TASKS,
+        "LOAD_SELECTOR": _escape(LOAD_SELECTOR),
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),
@@ -84,8 +87,8 @@ def render_file(
     return re.sub(r"@([A-Z0-9_]+)@", lambda match: values.get(match[1], match[0]), _read(name))
 
 
-def _escape(url: str) -> str:
-    return re.sub(r'["\\]', r"\\\g<0>", url)
+def _escape(text: str) -> str:
+    return re.sub(r'["\\]', r"\\\g<0>", text)
 
 
 @cache

@@ -63,25 +63,31 @@ offer_rebar3_authorities(Dir, #{id := Id, authorities := Authorities}, Options) 
     Bundle = rebar3_bundle(),
     case proplists:get_value(ssl_cacerts_path, terms_or_empty(Config)) of
         Current when Current == undefined; Current == Bundle ->
-            Current == Bundle orelse
+            IsOffered = is_map_key("--yes", Options) orelse may_download_with_rebar3(),
+            IsOffered andalso Current /= Bundle andalso
                 print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
             Unattended = is_map_key("--machine", Options) andalso
                 (Current == Bundle orelse not filelib:is_regular(Config)),
             AcceptedBefore = Current == Bundle andalso filelib:is_regular(rebar3_authorities(Id)),
             case AcceptedBefore orelse Unattended orelse
-                     confirm("Make rebar3 trust the hub's CA in every project?", Options) of
+                     (IsOffered andalso confirm("Make rebar3 trust the hub's CA in every project?", Options)) of
                 true ->
                     Entries = [{'Certificate', Der, not_encrypted} || Der <- Authorities],
                     write(rebar3_authorities(Id), public_key:pem_encode(Entries)),
                     rebuild_bundles(Dir),
                     Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]);
                 false ->
-                    warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
+                    IsOffered andalso warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
             end;
         File ->
-            Authorities -- certificates(File) == [] orelse
+            Authorities -- certificates(File) /= [] andalso may_download_with_rebar3() andalso
                 warn("rebar3 cannot reach the hub until you append its CA to ~ts.", [File])
     end.
+
+%% In a mix project, rebar3 downloads only the plugins of the dependencies that it builds.
+may_download_with_rebar3() ->
+    not filelib:is_regular("mix.exs") orelse filelib:is_regular(os:getenv("REBAR_CONFIG", "rebar.config")) orelse
+        [File || File <- filelib:wildcard("deps/*/rebar.config"), {plugins, [_ | _]} <- terms_or_empty(File)] /= [].
 
 remove_rebar3_authorities(Dir, #{id := Id} = Profile) ->
     Config = personal_rebar3("rebar.config"),

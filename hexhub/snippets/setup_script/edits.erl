@@ -21,14 +21,17 @@ offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profil
     {Private, Edits} = lists:partition(fun(#{kind := Kind}) -> Kind == organization end, All),
     Edits == [] andalso print("This project selects the profile.", []),
     Remaining = offer_edits(Edits, "Add these lines to this project?", Options),
+    IsDeclined = fun(#{content := Content}) -> Content /= manual end,
     %% The content of these edits includes the earlier ones.
-    lists:any(fun(#{content := Content}) -> Content /= manual end, Remaining) orelse
+    lists:any(IsDeclined, Remaining) orelse
         offer_edits([unless_public(Edit, Profile) || Edit <- Private],
                     "Always publish to this organization, and never publicly?", Options),
     Required = lists:uniq([File || #{kind := required, file := File} <- Remaining]),
     Required == [] orelse is_machine_wide(Dir) orelse
-        fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.",
-             [lists:join(", ", Required)]).
+        fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.~n"
+             "~tsFor a job that must not change the project, add --machine.",
+             [lists:join(", ", Required),
+              ["To accept every offered line, add --yes. " || lists:any(IsDeclined, Remaining)]]).
 
 %% A library that is already public must not move because of --yes. Its name is not sent, because
 %% the hub would request an unpublished one from its upstream.
@@ -110,24 +113,25 @@ mix_selector_edits(#{selector := File} = Project) ->
 %% Only the differing lines change, because a formatter may have wrapped or moved the others.
 %% They also retain a former host name, which is the only one that a teammate's profile may have.
 upgrade_selector(File, Selector) ->
-    [Variable, Off, Tasks] = Lines =
-        [string:trim(Line) || Line <- string:lexemes(Selector, "\n"), matches(Line, "no_api|System.argv")],
-    Pattern = "\\n\\s*\\n(cond do\\s+)System.get_env\\(\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok"
-              "((?s).*?)(?=true ->\\s+Mix.raise\\(\\s*\"Set up this machine)",
+    [Variable, Off, Tasks, Marker] =
+        [string:trim(Line) || Line <- string:lexemes(Selector, "\n"), matches(Line, "no_api|System.argv|:hub_selected")],
+    Raise = "true ->\\s+Mix.raise\\(\\s*\"Set up this machine",
+    Since060 = {["\\n\\s*\\n(cond do\\s+)System.get_env\\(\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok((?s).*?)(?=", Raise, ")"],
+                ["\n", Variable, "\n\n\\1", Off, "\\2", Tasks, "\n  "], [Variable, Off, Tasks]},
+    Since070 = {[Raise, "[^\"]*\"\\s*\\)\\s+end\\b.*"], ["&\n\n", Marker], [Marker]},
+    Changes = [Since060 || exposes_sign_in(File)] ++ [Since070 || not has_marker(File)],
     Source = re:replace(read(File), "\r\n", "\n", [global]),
-    Upgraded = re:replace(Source, Pattern, ["\n", Variable, "\n\n\\1", Off, "\\2", Tasks, "\n  "]),
+    Upgraded = lists:foldl(fun({Pattern, New, _}, Text) -> re:replace(Text, Pattern, New) end, Source, Changes),
+    Lines = [Line || {_, _, Added} <- Changes, Line <- Added],
     edit(recommended, File, lists:join("\n", ["# In the selector, as on " ?PUBLIC_URL "/setup" | Lines]),
-         [Upgraded || matches(Source, Pattern)]).
+         [Upgraded || lists:all(fun({Pattern, _, _}) -> matches(Source, Pattern) end, Changes)]).
 
 mix_options(#{file := File}, Names) ->
     Organization = case Names of [Name] -> [Name]; [] -> []; _ -> ["ORGANIZATION"] end,
     [{required, [hex, api_url], "\"" ?PUBLIC_URL "/api\""} || not pins_api_url(File)] ++
-        [{recommended, [aliases, 'deps.get'], "[\"loadconfig\", \"deps.get\"]"}] ++
+        [{recommended, [aliases, 'deps.get'], "[@LOAD_SELECTOR@, \"deps.get\"]"}] ++
         [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
 
-option_edit(File, Option, unsafe) ->
-    #{lines := Lines} = option_edit(File, Option, manual),
-    edit(recommended, File, ["# First make sure that the configuration can be evaluated twice.\n", Lines], manual);
 option_edit(File, {Kind, [Section, Key], Code}, Source) ->
     Purpose = #{hex => "Prevents publishing to hex.pm", aliases => "Makes editors fetch from the hub",
                 package => "Prevents a public release"},

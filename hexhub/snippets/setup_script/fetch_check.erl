@@ -2,8 +2,11 @@
 
 %% No package can have this name, so the hub returns 404 without its upstream.
 -define(NO_PACKAGE, <<"hexhub-check">>).
+%% No release has this version, so a tool fetches and verifies only the registry entry.
+-define(NO_VERSION, "0.0.0-absent").
+-define(SIGNATURE_ERROR, "(?i)signature|authenticity|unverified|key.list|root.key").
 
-%% Returns `ok`, `{failed, Message}`, or `{unchecked, Reason}` if no tool can run.
+%% Returns `ok`, `{failed, Message}`, or `{unchecked, Reason}` if the check cannot be completed.
 %% Each of `Projects` is checked with its own tool. Without any, the first available tool checks the profile.
 check_fetch(_, _, _, #{"--no-check" := _}) ->
     {unchecked, "--no-check was given"};
@@ -25,31 +28,18 @@ check_fetch(Projects, Dir, Profile, _) ->
             [] -> [lists:foldl(fun(Tool, unavailable) -> Check(Tool, false); (_, Result) -> Result end, unavailable, Order)];
             Tools -> [Check(Tool, true) || Tool <- Tools]
         end,
-    case {[Message || {failed, Message} <- Results], lists:member(ok, Results)} of
-        {[], true} -> ok;
-        {[], false} -> {unchecked, "it needs mix with Hex, or rebar3, in this directory"};
-        {Messages, _} -> {failed, lists:join("\n", Messages)}
+    case {[Message || {failed, Message} <- Results], lists:keyfind(unchecked, 1, Results), lists:member(ok, Results)} of
+        {[], {unchecked, _} = Unchecked, _} -> Unchecked;
+        {[], _, true} -> ok;
+        {[], _, false} -> {unchecked, "it needs mix with Hex, or rebar3, in this directory"};
+        {Messages, _, _} -> {failed, lists:join("\n", Messages)}
     end.
 
 fetch_with(mix, Mix, InProject, Sample, Dir, Profile) ->
-    Input = term_to_binary(#{sample => Sample, no_package => ?NO_PACKAGE, in_project => InProject,
-                             urls => [utf8(Url) || Url <- hub_urls()]}),
-    with_files(Dir, [{"check.exs", embedded("fetch_check.exs")}, {"input", Input}], fun(Work) ->
-        Variables = [{"MIX_EXS", path(Work, "check.exs")} | [Each || not InProject, Each <- selection(Dir)]],
-        %% The variable is set only for the setup, so later commands must work without it.
-        Unset = [{"HEX_CACERTS_PATH", false} || not is_machine_wide(Dir)],
-        Output = capture([Mix, "loadconfig"], [{"HEX_OFFLINE", "0"}] ++ Unset ++ Variables),
-        case read(path(Work, "result")) of
-            <<"verified ", Version/binary>> -> report_fetch(["Hex ", Version], Sample);
-            <<"no Hex">> -> unavailable;
-            <<>> when not InProject -> unavailable;
-            _ -> fetch_failure(mix, Output, Dir, Profile)
-        end
-    end);
-%% No release has this version, so rebar3 fetches and verifies only the registry entry.
+    check_mix(Mix, InProject, Sample, Dir, Profile);
 fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
     Name = case Sample of nil -> ?NO_PACKAGE; _ -> Sample end,
-    Files = [{"rebar.config", ["{deps, [{sample, \"0.0.0-absent\", {pkg, '", Name, "'}}]}.\n{hexhub_check, true}.\n"]},
+    Files = [{"rebar.config", ["{deps, [{sample, \"" ?NO_VERSION "\", {pkg, '", Name, "'}}]}.\n{hexhub_check, true}.\n"]},
              {"rebar.config.script", "ok = file:set_cwd(filename:dirname(SCRIPT)), file:write_file(started, []), CONFIG.\n"}],
     with_files(Dir, Files, fun(Work) ->
         Variables = [{"REBAR_CONFIG", path(Work, "rebar.config")}, {"REBAR_CACHE_DIR", path(Work, "cache")},
@@ -84,10 +74,12 @@ fetch_failure(Tool, Output, Dir, Profile) ->
     Known = #{mix => "Hex @NEWEST_HEX@ is the newest version that is known to work. "
                      "To install it, run: mix local.hex @NEWEST_HEX@ --force",
               rebar3 => "rebar3 @NEWEST_REBAR3@ is the newest version that is known to work. Install that version."},
+    Plain = ["\nTo keep this version of Hex, use the plain setup: " ?PUBLIC_URL "/setup#plain-setup"
+             || Tool == mix, maps:get(has_open_mirror, Profile, false)],
     Advice =
         [{"unknown_ca|Unknown CA", format("Set HEX_CACERTS_PATH to the CA's PEM file, and run: ~ts --yes", [saved_command(Dir)])},
          {"tls_alert", "Check the hub's certificate. Hex requires TLS 1.2."},
-         {"(?i)signature|authenticity|unverified|key.list|root.key", ["The client rejected the hub's signature. ", maps:get(Tool, Known)]},
+         {?SIGNATURE_ERROR, ["The client rejected the hub's signature. ", maps:get(Tool, Known), Plain]},
          {"failed_connect|econnrefused|nxdomain|timeout|proxy|tunnel",
           "Check the tool's proxy settings. In a project, mix hex.config shows those of the profile."},
          {"Unknown repository", "Ask for access to that repository, or add it with mix hex.repo add in this project."},

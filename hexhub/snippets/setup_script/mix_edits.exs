@@ -1,6 +1,8 @@
 # Plans the edits of mix projects, and writes no project file. It evaluates each file before and
 # after an edit, and rejects an edit that changes anything else.
 defmodule HexHub.Edits do
+  @first_step "@LOAD_SELECTOR@"
+
   def plan({:selector, project, file, candidates}) do
     original = with {:ok, text} <- File.read(file), do: text, else: (_ -> "import Config\n")
     path = Path.expand(file)
@@ -38,30 +40,32 @@ defmodule HexHub.Edits do
     cond do
       section == :package and (config[:package] == nil or current != nil) -> :unneeded
       current == value -> :unneeded
-      section == :aliases and List.first(List.wrap(current)) == hd(value) -> :unneeded
-      section == :aliases and not reloadable?() -> :unsafe
       current == nil -> try_option(source, keys, code, value)
-      section == :aliases -> try_option(source, keys, inspect(hd(value)), [hd(value) | current])
+      section == :aliases -> extend_alias(source, keys, hd(value), current)
       true -> :manual
     end
   end
 
-  # With the alias, `mix deps.get` evaluates the configuration twice. The files of the other
-  # environments must not run here, so they are searched for code that can register a name.
-  defp reloadable? do
-    path = Mix.Project.config()[:config_path]
-    load = fn -> Config.Reader.read!(path, env: Mix.env(), target: Mix.target()) end
-    files = Path.wildcard("#{Path.dirname(path)}/*.exs") -- ["#{Path.dirname(path)}/runtime.exs"]
-    registers = ~r/^[^#\n]*((Agent|GenServer)\.start|\.start_link|:ets\.new|Process\.register)/m
-
-    not Enum.any?(files, &(File.read!(&1) =~ registers)) and
-      (not File.regular?(path) or :error not in [attempt(load), attempt(load)])
+  # 0.7.0 always loaded the configuration again, which discarded the values of runtime.exs.
+  defp extend_alias(source, keys, step, ["loadconfig" | rest]) do
+    edited = String.replace(source, ~r/("deps\.get":\s*\[\s*)"loadconfig"/, "\\1" <> @first_step)
+    check_option(source, edited, keys, [step | rest])
   end
 
-  defp try_option(source, [section, key] = keys, code, value) do
+  defp extend_alias(source, keys, step, current) do
+    if is_function(hd(current)) and source =~ ":hub_selected",
+      do: :unneeded,
+      else: try_option(source, keys, @first_step, [step | current])
+  end
+
+  defp try_option(source, keys, code, value) do
     encoder = &{:ok, {:literal, &2, [&1]}}
     tree = Code.string_to_quoted!(source, columns: true, literal_encoder: encoder)
-    edited = format_like(source, insert(source, tree, {:project, [], []}, keys, code), "mix.exs")
+    check_option(source, insert(source, tree, {:project, [], []}, keys, code), keys, value)
+  end
+
+  defp check_option(source, edited, [section, key], value) do
+    edited = format_like(source, edited, "mix.exs")
     expect = &Keyword.put(&1, section, Keyword.put(Enum.to_list(&1[section] || []), key, value))
     if preserves?(&load_project/1, source, edited, expect), do: edited, else: :manual
   end

@@ -26,6 +26,10 @@ old_repositories(Config) ->
 has_old_mix_setup(Config) ->
     uses_hub_api(Config) orelse old_repositories(Config) /= [].
 
+%% The plain setup only adds repositories, and can coexist with a profile.
+replaces_hexpm(Config) ->
+    uses_hub_api(Config) orelse lists:member(<<"hexpm">>, old_repositories(Config)).
+
 has_old_rebar3_setup() ->
     Script = read(personal_rebar3("rebar.config.script")),
     matches(Script, "(?m)^%% HexHub setup") andalso
@@ -34,7 +38,7 @@ has_old_rebar3_setup() ->
 report_old_setup(Dir) ->
     has_old_rebar3_setup() andalso
         warn("The rebar3 setup of HexHub 0.5.0 can send its API key to hex.pm. Remove it soon.", []),
-    (has_old_mix_setup(personal_hex_config()) orelse has_old_rebar3_setup()) andalso
+    (replaces_hexpm(personal_hex_config()) orelse has_old_rebar3_setup()) andalso
         print("An older setup still applies this hub to projects without a selector. To remove it:~n"
               "  ~ts remove-old-setup", [saved_command(Dir)]).
 
@@ -68,7 +72,7 @@ without_hub(Config) ->
         not Orphan andalso not lists:member(Name, Removed)
     end, repositories(Config)),
     Settings =
-        case uses_hub_api(Config) orelse lists:member(<<"hexpm">>, Removed) of
+        case replaces_hexpm(Config) of
             true -> [api_key, repos_key, policy | ?SIGN_IN] ++ [api_url || uses_hub_api(Config)];
             false -> []
         end,

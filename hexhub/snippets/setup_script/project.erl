@@ -83,8 +83,15 @@ beside(File, Path) ->
 has_selector(#{selector := File}) ->
     lists:any(fun(Name) -> matches(code(File), ["\\Q.hexhub/", Name, "/select.\\E"]) end, hub_names()).
 
-%% That of 0.6.0. With HUB_PROFILE=off, it lets `api_url` apply to the user's hex.pm sign-in.
 has_old_selector(#{selector := File}) ->
+    exposes_sign_in(File) orelse not has_marker(File).
+
+%% The selector sets it, so that the `deps.get` alias does not load the configuration again.
+has_marker(File) ->
+    matches(code(File), ":hub_selected\\b").
+
+%% With HUB_PROFILE=off, the selector of 0.6.0 lets `api_url` apply to the user's hex.pm sign-in.
+exposes_sign_in(File) ->
     matches(code(File), "\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok").
 
 pins_api_url(File) ->

@@ -8,7 +8,7 @@ describe_selection(Projects, Dir) ->
                                      {_, Files} -> lists:join(", ", Files)
                                  end]),
     [Project || #{tool := mix, file := File} = Project <- Selecting,
-                has_old_selector(Project) orelse not matches(code(File), "\\bloadconfig\\b")] == [] orelse
+                has_old_selector(Project) orelse not has_marker(File)] == [] orelse
         warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]).
 
 %% Behind an air gap, the environment selects the profile, and HUB_PROFILE=off skips the selector.

@@ -11,3 +11,5 @@ cond do
   List.first(System.argv()) in ~w(local.hex local.rebar help format) -> :ok
   true -> Mix.raise("Set up this machine first: @PUBLIC_URL@/setup")
 end
+
+Process.put(:hub_selected, true)

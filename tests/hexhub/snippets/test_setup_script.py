@@ -8,7 +8,8 @@ import pytest
 from hexhub.snippets import setup_script
 from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.clean import Machine
-from tests.support.setup_page import selector_of_0_6_0
+from tests.support.setup_page import released_selector
+from tests.upgrade import releases
 
 pytestmark = pytest.mark.release
 
@@ -21,7 +22,7 @@ command(["edit" | Names], Dir, Options) ->
 command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
 """
 EDIT = "escript ~/script edit acme --yes"
-PIN, ALIAS = f'api_url: "{URL}/api"', '"deps.get": ["loadconfig", "deps.get"]'
+PIN, ALIAS = f'api_url: "{URL}/api"', f'"deps.get": [{setup_script.LOAD_SELECTOR}, "deps.get"]'
 REPOS = '{repos, [#{name => <<"hexpm:acme">>}]}'
 
 
@@ -136,7 +137,12 @@ EDITS = {
     "own alias": (
         "mix.exs",
         project(', aliases: ["deps.get": ["deps.get", "a"]]'),
-        '["loadconfig", "deps.get", "a"]',
+        f'[{setup_script.LOAD_SELECTOR}, "deps.get", "a"]',
+    ),
+    "alias of 0.7.0": (
+        "mix.exs",
+        project(', aliases: ["deps.get": ["loadconfig", "deps.get"], a: ["loadconfig"]]'),
+        f'[{ALIAS}, a: ["loadconfig"]]',
     ),
     "library": (
         "mix.exs",
@@ -151,7 +157,7 @@ EDITS = {
         'package: [organization: "zeta"]',
     ),
     "changing value": ("mix.exs", project(", built: System.os_time()"), PIN),
-    "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", "end\n\n[shop: [a: 1]]\n"),
+    "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", "true)\n\n[shop: [a: 1]]\n"),
     "prod that exits": (
         "config/config.exs",
         "import Config\r\nif config_env() == :prod, do: System.halt(1)\r\n",
@@ -200,13 +206,28 @@ def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
     machine.run("! grep -r api_url: .")
 
 
-@pytest.mark.parametrize("file", ["env.exs", "config/prod.exs"])
-def test_a_configuration_that_loads_only_once_gets_no_alias(machine, file):
-    config = 'Code.eval_file("env.exs")\n' + setup_script.render_file("selector.exs", URL)
-    write(machine, {"mix.exs": project(), "config/config.exs": config, "env.exs": ""})
-    write(machine, {file: "{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)"})
-    assert "can be evaluated twice" in machine.run(EDIT)
-    machine.run("grep api_url mix.exs && ! grep loadconfig mix.exs")
+def test_the_alias_loads_the_configuration_once_and_retains_runtime_values(machine):
+    once = "import Config\n{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)\n"
+    selector = setup_script.render_file("selector.exs", URL)
+    show = 'fn _ -> IO.puts("database=#{Application.get_env(:shop, :database)}") end'
+    aliases = f'aliases: [reset: ["app.config", "deps.get", {show}]]'
+    files = {
+        "mix.exs": project(f', version: "1.0.0", {aliases}'),
+        "config/config.exs": f"{once}config :shop, database: :default\n{selector}",
+        "config/runtime.exs": "import Config\nconfig :shop, database: :runtime\n",
+    }
+    write(machine, files)
+
+    machine.run(EDIT)
+
+    assert ALIAS in read(machine, "mix.exs")
+    assert "database=runtime" in machine.run("HUB_PROFILE=off HEX_OFFLINE=1 mix reset")
+
+
+def test_an_unattended_setup_without_a_selector_names_both_options(machine):
+    write(machine, {"rebar.config": ""})
+    output = machine.try_run("CI=true escript ~/script edit acme")
+    assert (output.code, re.findall(r"--\w+", output.stderr)) == (1, ["--yes", "--machine"])
 
 
 @pytest.mark.parametrize("width", [80, 200])
@@ -217,12 +238,13 @@ def test_edits_pass_the_formatter_and_are_not_repeated(machine, width):
 
 
 @pytest.mark.parametrize(("url", "width"), [(URL, 80), (FORMER, 98)])
-def test_the_selector_of_0_6_0_is_upgraded_in_place(machine, url, width):
+@pytest.mark.parametrize("release", [releases.V0_6_0, releases.V0_7_0])
+def test_a_released_selector_is_upgraded_in_place(machine, release, url, width):
     around = "import Config\n\n{}\nconfig :shop, a: 1\n"
     files = {
         ".formatter.exs": f'[inputs: ["config/*"], line_length: {width}]',
         "mix.exs": project(f', hex: [api_url: "{url}/api"]'),
-        "config/config.exs": around.format(selector_of_0_6_0(url)),
+        "config/config.exs": around.format(released_selector(release, url)),
         "config/new.exs": around.format(setup_script.render_file("selector.exs", url)),
     }
     write(machine, files)
