@@ -35,6 +35,7 @@ class TemporaryHub:
 
     port: int
     log: Path
+    environment: Mapping[str, str]
 
     @property
     def url(self) -> str:
@@ -49,6 +50,16 @@ class TemporaryHub:
             response = connection.getresponse()
             return response.read() if response.status == 200 else None
         return None
+
+    def command(self, *arguments: str) -> str:
+        """Run `hexhub` as the operator, and return its output. Raises StepFailed."""
+        command = [sys.executable, "-m", "hexhub", *arguments]
+        done = subprocess.run(
+            command, env=self.environment, input="", capture_output=True, text=True, check=False
+        )
+        if done.returncode:
+            raise StepFailed(f"hexhub {' '.join(arguments)} failed:\n{done.stderr}")
+        return done.stdout.strip()
 
     def read_log(self) -> list[dict[str, Any]]:
         """Return the log's records, including those of all completed requests."""
@@ -84,7 +95,7 @@ def start_hub(folder: Path, settings: Mapping[str, str]) -> Iterator[TemporaryHu
     folder.mkdir()
     (folder / "hexhub.toml").touch()  # replaces the checkout's own settings file
     environment = build_environment(folder, settings)
-    hub = TemporaryHub(int(environment["HEXHUB_PORT"]), folder / "hexhub.log")
+    hub = TemporaryHub(int(environment["HEXHUB_PORT"]), folder / "hexhub.log", environment)
     with start_process([sys.executable, "-m", "hexhub", "serve"], environment, hub.log) as node:
         _wait(lambda: node.poll() is not None or hub.download("/health/ready"), START_TIMEOUT_S)
         if node.poll() is not None or not hub.download("/health/ready"):

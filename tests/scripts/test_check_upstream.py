@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from hexhub.formats.crypto import signing_key
-from scripts import check_upstream, temporary_hub
+from scripts import temporary_clients, temporary_hub, upstream_checks
 from tests import programs
 from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.clean import Builds, Machine
@@ -30,7 +30,7 @@ def builds(monkeypatch):
 
 
 def check(folder, builds, key=KEY, pem=PEM):
-    """Return the output and the four results. The user's own directories must stay empty."""
+    """Return the output and the results of the four public fetches. The user's own directories must stay empty."""
     programs.require("curl")
     upstream = Registry("hexpm", key=key)
     upstream.add(tarball("telemetry", "1.0.0", rebar3_project("telemetry", "1.0.0")))
@@ -54,6 +54,9 @@ def test_both_clients_fetch_through_both_routes(tmp_path, builds):
 
     assert results == [f"passed: the hub served {each}{TARBALL}" for each in ("", "/repo")] * 2
     assert output.code == 0
+    passed = re.findall(r"(?m)^\w+ +(\S+) +passed", output.stdout)
+    assert passed[4:] == ["setup", "setup", "repo:", "organization:", "plain", "blocked", "blocked"]
+    assert re.search(r"--wait +skipped: Hex 2\.6", output.stdout)
     assert re.search(r"\nElixir 1\..*\nHex 2\..*\nrebar 3\.", output.stdout)
 
 
@@ -76,10 +79,42 @@ def test_a_fetch_that_cannot_run_does_not_pass(tmp_path, pem, reason):
     assert reason in output.stderr
 
 
+MIX_WITH_WAIT = """#!/bin/sh -e
+echo "$*" | grep -q -e --wait
+request() { curl -fsS -H "Authorization: $HEX_API_KEY" -H 'Accept: application/json' "$@"; }
+request -H 'Content-Type: application/octet-stream' --data-binary @../release.tar \\
+  "$HEX_API_URL/repos/acme/publish"
+status=$HEX_API_URL/repos/acme/packages/hexhub_check_private/releases/2.0.0/staged
+"""
+"""A stand-in for Hex 2.7, which the tests do not have."""
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_the_wait_check_passes_only_if_the_client_waits(tmp_path, waits):
+    programs.require("curl")
+    name = upstream_checks.PRIVATE_PACKAGE
+    (tmp_path / "release.tar").write_bytes(tarball(name, "2.0.0", rebar3_project(name, "2.0.0")))
+    poll = """until request "$status" | grep '"approved"'; do sleep 1; done"""
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/mix").write_text(MIX_WITH_WAIT + (poll if waits else ""))
+    (tmp_path / "bin/mix").chmod(0o755)
+    with (
+        temporary_hub.start_hub(tmp_path / "hub", {"HEXHUB_UPSTREAM_ENABLED": "false"}) as hub,
+        temporary_hub.reserve_port() as closed_port,
+    ):
+        machine = temporary_clients.Machine(tmp_path, os.environ["PATH"], closed_port)
+        lab = upstream_checks.Lab(machine, hub, None, "Hex 2.7.0")
+        if waits:
+            assert upstream_checks.check_wait(lab).startswith("passed")
+        else:
+            with pytest.raises(temporary_hub.StepFailed, match="before the release was approved"):
+                upstream_checks.check_wait(lab)
+
+
 def test_a_missing_program_is_named(monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(temporary_hub.StepFailed, match="elixir was not found"):
-        check_upstream.find_programs()
+        temporary_clients.find_programs()
 
 
 @pytest.mark.parametrize(
@@ -95,7 +130,7 @@ def test_files_from_elsewhere_do_not_pass(statuses, locked, reason):
     hub = SimpleNamespace(download=lambda path: b"served")
     records = [{"path": path, "status": status} for path, status in statuses.items()]
     with pytest.raises(temporary_hub.StepFailed, match=reason):
-        check_upstream.verify_origin(hub, records, "", hashlib.sha256(locked).hexdigest())
+        upstream_checks.verify_origin(hub, records, "", hashlib.sha256(locked).hexdigest())
 
 
 def test_the_hub_inherits_the_verification_setting_but_no_storage(monkeypatch, tmp_path):
