@@ -1,5 +1,6 @@
 """The journey's network: clients, a slow link, a proxy with TLS, three nodes and an upstream."""
 
+import shlex
 from contextlib import ExitStack, contextmanager
 
 from tests.end_to_end import balancers, hex_clients, rebar3
@@ -17,6 +18,17 @@ SYSTEM_PROXIES = ("caddy", "nginx", "haproxy")
 NEWEST_PROXIES = tuple(f"newest-{each}" for each in SYSTEM_PROXIES)
 
 
+class RecordedMachine(Machine):
+    def __init__(self, printed, *arguments):
+        super().__init__(*arguments)
+        self.printed = printed
+
+    def try_run(self, script):
+        output = super().try_run(script)
+        self.printed.append(output.text)
+        return output
+
+
 class Deployment:
     """A new hub without users. `url` leads through the link and the proxy; `node` bypasses both."""
 
@@ -24,6 +36,10 @@ class Deployment:
         for program in (proxy, "curl", "rebar3"):
             require(program)
         self.folder, self.upstream = folder, upstream
+        self.printed = []
+        """The output of every command."""
+        self.settings_file = folder / "hexhub.toml"
+        self.settings_file.touch(0o600)
         self.mix_home = hex_clients.require("current").home
         self._path = f"{self.mix_home / 'bin'}:{rebar3.path_with('current')}"
         upstream.files |= Builds(hex_home=self.mix_home).files
@@ -39,12 +55,15 @@ class Deployment:
         )
 
     def _start_cluster(self, stack, settings):
-        key = self.folder / "upstream.pem"
+        key = self.upstream_key = self.folder / "upstream.pem"
         key.write_bytes(PEM)
         defaults = mirroring(stack.enter_context(self.upstream.build().serve()), key) | {
             "HEXHUB_URL": self.url,
             "HEXHUB_BEHIND_PROXY": "127.0.0.1",
             "HEXHUB_README_PICTURES": "false",
+            "HEXHUB_CONFIG": str(self.settings_file),
+            "HEXHUB_BACKUP_DIR": str(self.folder / "backups"),
+            "HEXHUB_BACKUP_PASSPHRASE": "a passphrase that is long enough",
         }
         cluster = members.start(self.folder, 3, **defaults | settings)
         stack.callback(cluster.stop)
@@ -58,13 +77,20 @@ class Deployment:
         )
         return cluster
 
+    def run(self, line, node=None):
+        """Run `hexhub LINE` on a node, and return its standard output."""
+        output = (node or self.node).try_command(*shlex.split(line))
+        self.printed.append(output.text)
+        assert output.code == 0, f"hexhub {line}\n{output.text}"
+        return output.stdout.strip()
+
     def machine(self, name, **variables):
         """A machine with Elixir, rebar3 and the hub's CA, but without Hex, in an empty project."""
         project = self.folder / name / "project"
         project.mkdir(parents=True)
         trust = dict.fromkeys(("CURL_CA_BUNDLE", "HEX_CACERTS_PATH"), str(self.tls.authority))
         environment = self.outside.environment | trust | {"PATH": self._path} | variables
-        return Machine(self.folder / name / "home", project, environment)
+        return RecordedMachine(self.printed, self.folder / name / "home", project, environment)
 
 
 @contextmanager

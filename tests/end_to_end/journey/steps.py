@@ -8,6 +8,7 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
+import pyotp
 import yaml
 from playwright.sync_api import expect
 
@@ -20,6 +21,10 @@ from tests.support.processes import Started
 
 UPLOAD_OVERHEAD_BYTES = 64 * 1024
 """TLS handshakes and records, headers, and the small requests around an upload."""
+PROMPT = re.compile(
+    r"(?P<link>https://\S+user_code=\w+)\W|(?P<code>Enter OTP code:|Please try again:)|\[y/?n\]",
+    re.I,
+)
 
 
 def submit(page, button, **fields):
@@ -54,14 +59,16 @@ def create_administrator(hub, page, name):
 
 
 def create_organization(page):
-    page.goto("/admin/organizations")
+    """Start from the checklist that the first run opens."""
+    submit(page, "Allow private packages only")
+    page.get_by_role("link", name="Create an organization").click()
     submit(page, "Create organization", name="acme")
 
 
 def invite(page, name, role="write"):
     """Return the invitation link."""
     page.goto("/orgs/acme/invitations")
-    submit(page, "Invite member", email=f"{name}@example.org", role=role)
+    submit(page, "Invite members", email=f"{name}@example.org", role=role)
     return copy(page, "Invitation link")
 
 
@@ -85,26 +92,63 @@ def create_ci_key(page):
 # Clients
 
 
-def authorize_device(page, link):
+def authorize_device(page, link, *, enroll=False):
+    """With `enroll`, return the authenticator app that the page has set up."""
     page.goto(link)
     submit(page, "Continue")
+    app = None
+    if enroll:
+        submit(page, "Set up two-factor authentication")
+        app = pyotp.TOTP(page.inner_text("main .steps code").replace(" ", ""))
+        submit(page, "Enable", code=app.now())
+        page.get_by_role("link", name="I saved these codes").click()
     submit(page, "Authorize")
     expect(page.locator("h1")).to_have_text("Device authorized")
+    return app
+
+
+def run_with_sign_in(page, laptop, script, *, enroll=False):
+    """Run a command that needs one visit to the browser, and confirm its questions."""
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    printed, handled, links, app = "", 0, [], None
+    with Started(
+        ["bash", "-c", script], cwd=laptop.directory, env=laptop.environment, bufsize=0, **pipes
+    ) as process:
+        while chunk := process.stdout.read(4096):
+            printed += chunk.decode(errors="replace")
+            for prompt in PROMPT.finditer(printed, handled):
+                handled = prompt.end()
+                if not prompt["link"]:
+                    process.stdin.write(f"{app.now() if prompt['code'] else 'y'}\n".encode())
+                elif prompt["link"] not in links:
+                    links.append(prompt["link"])
+                    app = authorize_device(page, prompt["link"], enroll=enroll)
+        assert (process.wait(COMMAND_S), len(links)) == (0, 1), printed
+    laptop.printed.append(printed)
+    return printed
 
 
 def set_up_laptop(page, laptop):
     """Run the setup in the project, approve its sign-in, and accept the lines that it offers."""
-    script = copy_from_setup(page, "mix, Laptop: Run once")
-    command = ["bash", "-c", f"(\n{script}\n) < <(yes)"]
-    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    printed = ""
-    with Started(command, cwd=laptop.directory, env=laptop.environment, **pipes) as process:
-        for line in process.stdout:
-            printed += line
-            if link := re.search(r"https://\S+user_code=\S+", line):
-                authorize_device(page, link[0])
-        assert process.wait(COMMAND_S) == 0, printed
-    return printed
+    return run_with_sign_in(page, laptop, copy_from_setup(page, "mix, Laptop: Run once"))
+
+
+def trust_upstream(hub, machine):
+    """The transparent mirror relays the mock's signatures, and the mock cannot sign as hex.pm."""
+    machine.run(
+        f"cd && MIX_HOME={hub.mix_home} mix hex.repo set hexpm --public-key {hub.upstream_key}"
+    )
+
+
+def set_up_plain_laptop(hub, page, laptop):
+    """Generate a key on the page, run its commands, and add the publish guard to the project."""
+    laptop.run(f"HEX_MIRROR={hub.url} mix local.hex --force")
+    trust_upstream(hub, laptop)
+    page.goto("/setup")
+    submit(page, "Generate API key", preset="fetch")
+    laptop.run(copy(page, "Plain setup, Laptop: Run once"))
+    guard = copy(page, "Plain setup, Publish a package: Prevent publishing")
+    replace_in(laptop.directory / "mix.exs", "app: :ledger,", f"app: :ledger,\n{guard}")
 
 
 def set_up_runner(page, runner, tool):
@@ -114,8 +158,8 @@ def set_up_runner(page, runner, tool):
     return f"{select}\n{fetch}"
 
 
-def publish_command(page, key):
-    command = copy_from_setup(page, "mix, Laptop, Publish a package: Publish to acme")
+def publish_command(page, key, section="mix, Laptop"):
+    command = copy_from_setup(page, f"{section}, Publish a package: Publish to acme")
     return command.replace("=KEY", f"={key}")
 
 
@@ -146,9 +190,9 @@ def assert_releases_are_uploaded_once(hub, page, count):
             laptop.run(publish.replace("hex.publish", "hex.publish package"))
 
 
-def run_ci_job(page, runner):
+def run_ci_job(page, runner, section="mix, CI"):
     """The runner needs the secret HUB_KEY."""
-    job = yaml.safe_load(copy_from_setup(page, "mix, CI, GitLab CI: Run the tests"))["test"]
+    job = yaml.safe_load(copy_from_setup(page, f"{section}, GitLab CI: Run the tests"))["test"]
     return runner.run("\n".join(job["script"]))
 
 

@@ -3,6 +3,8 @@
 import threading
 import time
 from contextlib import contextmanager, suppress
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 
@@ -12,6 +14,7 @@ from tests.support.source_registry import Registry
 
 PROJECTS = {"mix": mix_project, "rebar3": rebar3_project}
 PIECE_BYTES = 4096
+AGE_DAYS = 30
 
 
 def _tarball_path(name):
@@ -28,7 +31,21 @@ class Upstream(Registry):
         data = Random(name).randbytes(size)
         self.add(tarball(name, "1.0.0", PROJECTS[tool](name, "1.0.0") | {"priv/data": data}))
         self._durations[_tarball_path(name)] = seconds
+        self._backdate(name, AGE_DAYS)
         self.build()
+
+    def publish_many(self, names, days_ago=AGE_DAYS):
+        """Add version 1.0.0 of small packages. Call `build` afterward."""
+        for name in names:
+            self.add(tarball(name, "1.0.0", mix_project(name, "1.0.0")))
+            self._backdate(name, days_ago)
+
+    def _backdate(self, name, days):
+        releases, at = (
+            self.releases[name],
+            datetime.fromtimestamp(time.time(), UTC) - timedelta(days=days),
+        )
+        releases["1.0.0"] = replace(releases["1.0.0"], published_at=at)
 
     def downloads(self, name):
         """How many downloads of the package's tarball have started."""
