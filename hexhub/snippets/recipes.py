@@ -223,7 +223,8 @@ def gleam(target: Target) -> Recipe:
             # Another hub's helper may still read the shared file.
             f"git config --list | grep -qF '{GLEAM_KEY_FILE})' || rm -f {GLEAM_KEY_FILE}",
         ]
-        job = _git_credentials(target, "--global", "$HUB_KEY")
+        # With a second value, a job of 0.7.0 on the same runner could not set its helper.
+        job = _git_credentials(target, "--global", "$HUB_KEY", exclusive=False)
     fetch = [*_git_settings(target, "manifest.toml"), "gleam deps download"]
     key = [] if target.anonymous_mirror else [f"export HUB_KEY={target.read_key}"]
     return Recipe(
@@ -245,10 +246,12 @@ def _git_settings(target: Target, lock: str) -> list[str]:
     ]
 
 
-def _git_credentials(target: Target, file: str, key: str) -> list[str]:
+def _git_credentials(target: Target, file: str, key: str, *, exclusive: bool = True) -> list[str]:
     """A helper rather than a header, which Git would also send to the target of a redirect."""
     helper = f"!f() {{ echo username={git_names.NETRC_LOGIN}; echo password={key}; }}; f"
     setting = f"credential.{target.url}.helper"
+    if not exclusive:
+        return [f"git config {file} --replace-all {setting} '{helper}'"]
     # The empty value resets the user's other helpers, which would store the key.
     return [
         f"git config {file} --replace-all {setting} ''",

@@ -113,6 +113,17 @@ def test_client_script_accepts_a_configured_machine(node: RunningNode, tmp_path:
 
 
 @needs_curl
+def test_client_script_warns_only_about_the_project_at_hand(node, tmp_path):
+    repos = f"hub {node.url} public\n"
+    printed = machine(node, tmp_path, repos).stdout
+    assert ("hex.pm" in printed, "rebar3" in printed) == (False, False)
+    (tmp_path / "mix.exs").write_text("package: []")
+    assert "add the publish guard" in machine(node, tmp_path, repos).stdout
+    (tmp_path / "mix.exs").write_text('package: [], System.get_env("HEX_API_URL")')
+    assert machine(node, tmp_path, repos).stdout == printed
+
+
+@needs_curl
 @pytest.mark.parametrize(
     ("repos", "environ", "fix"),
     [

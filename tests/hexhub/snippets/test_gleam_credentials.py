@@ -52,3 +52,10 @@ def test_the_shared_key_file_of_0_7_0_works_until_its_hub_is_undone(laptop):
 
     laptop.run(render("gleam-undo", FIRST))
     assert not shared.exists()
+
+
+def test_a_job_of_0_7_0_can_follow_a_current_one_on_the_same_runner(laptop):
+    laptop.environment["HUB_KEY"] = "job-secret"
+    laptop.run(render("gleam-ci", FIRST).replace("gleam deps download", ""))
+    assert password(laptop, FIRST) == "job-secret"
+    assert laptop.try_run(f"git config --global credential.{FIRST.url}.helper other").code == 0
