@@ -13,6 +13,19 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+// A redirect to the sign-in page retains the link's anchor, which the server never receives.
+if (location.pathname === "/login" && location.hash) {
+  const withAnchor = (path) => (path.includes("#") ? path : path + location.hash);
+  for (const input of document.querySelectorAll("main input[name=return]")) {
+    input.value = withAnchor(input.value);
+  }
+  for (const link of document.querySelectorAll('a[href^="/"][href*="?return="]')) {
+    const query = new URLSearchParams(link.search);
+    query.set("return", withAnchor(query.get("return")));
+    link.search = query;
+  }
+}
+
 // Commands wrap in a sidebar. An element for each one lets CSS indent its continuation lines.
 for (const pre of document.querySelectorAll(".side .copy pre:not(.token)")) {
   pre.innerHTML = pre.innerHTML.replace(/.+\n?/g, '<span class="command">$&</span>');
