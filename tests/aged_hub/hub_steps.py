@@ -137,6 +137,7 @@ async def change_mirror(site: Site) -> None:
         await wait_for_rows(1)
 
     await site.operator("POST", "/mirror/lists", writes=False)
+    await site.operator("POST", "/mirror/elixir-docs", writes=False)
     await fetch()
     await site.operator("POST", "/mirror/resolve", {"name": MIRRORED}, writes=False)
     await site.operator("POST", "/mirror/refresh", {"path": f"packages/{MIRRORED}"}, writes=False)

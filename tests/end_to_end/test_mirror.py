@@ -198,7 +198,8 @@ def test_all_dependencies_of_a_project_are_prefetched(node: RunningNode, tmp_pat
         assert result.get("failed", 0) == result.get("missing", 0) == 0
     assert result["had"] == 7  # names, versions, and of both packages registry, tarball; one docs
     assert [row["why"] for row in result["files"] if row["status"] == "skipped"] == [
-        "it has no docs"
+        "it has no docs",
+        "Elixir's docs are not cached: the upstream does not provide this file",
     ]
     shown = node.command("mirror", "show", "trunk")
     assert "tarballs/trunk-1.0.0.tar" in shown

@@ -80,7 +80,7 @@ def mirror() -> None:
     type=click.Path(exists=True, dir_okay=False),
     help="A mix.lock, rebar.lock or manifest.toml. Repeatable.",
 )
-@click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
+@click.option("--with-docs", is_flag=True, help="Fetch documentation too, including Elixir's.")
 @click.option("--upstream", metavar="NAME", help="Fetch only from this vendor repository.")
 @click.option(
     "--platform",
@@ -158,6 +158,8 @@ def mirror_add(
         for found in progress(fetched, len(distinct), "Fetching"):
             seen = {row["path"] for row in results}  # releases share registry entries
             results += [row for row in found if row["path"] not in seen]
+    if with_docs and PUBLIC in used:
+        results += _fetch_elixir_docs(options)
     if with_sources:
         found = _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
         for file in parsed:
@@ -279,6 +281,16 @@ def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, 
             raise
         found = [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
     return label_results(each.repository, found)
+
+
+def _fetch_elixir_docs(options: Options) -> list[dict[str, Any]]:
+    try:
+        return list(options.request("POST", "/mirror/elixir-docs", timeout_s=FETCH_TIMEOUT_S))
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        why = "upgrade the hub to 0.8.0 or later" if is_unknown_route(error) else str(error)
+        return [file_result("docs/elixir", "skipped", f"Elixir's docs are not cached: {why}")]
 
 
 def _locked_releases(

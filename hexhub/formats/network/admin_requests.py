@@ -128,6 +128,7 @@ ROUTES = {
     "GET /mirror/rejected": Behavior(Scope.NODE_STATE),
     "POST /mirror/advisories": Behavior(idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),
+    "POST /mirror/elixir-docs": Behavior(idempotent=True),
     "POST /mirror/lists": Behavior(idempotent=True),
     "POST /sources": Behavior(idempotent=True),
     "POST /sources/fetch": Behavior(Scope.NODE_STATE, idempotent=True),

@@ -285,6 +285,15 @@ class FileCache:
         """Download a cached file again and wait until it is stored."""
         await self._fetch(path, kind, at, None, lost=True)
 
+    def was_missing(self, path: str) -> bool:
+        """Whether the last request for a path returned 404, however long ago."""
+        return path in self._absent
+
+    def is_missing(self, path: str) -> bool:
+        """Whether the upstream recently returned 404 for a path."""
+        until = self._absent.get(path)
+        return until is not None and self.now() < until
+
     def _is_lost(self, row: CachedFile) -> bool:
         return row.path in self._unreadable or (
             row.checksum in self._storage.damage and self._small.get(row.checksum) is None
@@ -292,8 +301,7 @@ class FileCache:
 
     async def _refetched(self, row: CachedFile, kind: CachePolicy, at: str) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
-        absent_until = self._absent.get(row.path)
-        if absent_until is not None and self.now() < absent_until:
+        if self.is_missing(row.path):
             return CacheResult(row, "stale", self.age(row))
         fetch = partial(self.revalidate, row, kind, at, kind.wait_s, slow_wait_s=kind.slow_wait_s)
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing

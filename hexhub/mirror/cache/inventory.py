@@ -30,6 +30,13 @@ class Inventory:
         """Return a package's tarballs by version."""
         return self._index.tarballs(name)
 
+    def docs_versions(self, name: str) -> set[str]:
+        """Return the versions of a package whose docs archive is cached."""
+        prefix = f"docs/{name}-"
+        with self._index.store.view() as view:
+            rows = self._index.scan(view, prefix=prefix)
+            return {row.path.removeprefix(prefix).removesuffix(".tar.gz") for row in rows}
+
     def scan(self, view: View, after: str = "", prefix: str = "") -> Iterator[CachedFile]:
         """Lazily yield the files below `prefix` whose path follows `after`, for one page of a list."""
         return self._index.scan(view, after, prefix)

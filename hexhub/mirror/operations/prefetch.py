@@ -17,6 +17,7 @@ from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.operations import version_solver
 from hexhub.mirror.releases import upstream_licenses
 from hexhub.mirror.releases.verdicts import PackageVerdicts
+from hexhub.mirror.toolchains import elixir_docs
 from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import PUBLIC
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
 POLL_S = 0.05
+ELIXIR_VERSIONS_TRIED = 2
 
 
 async def fetch_lists(mirror: Mirror) -> list[FileResult]:
@@ -58,10 +60,9 @@ async def fetch_release(
         tarball = FileResult(path, "removed", "the upstream removed it; mix cannot install it")
     results.append(tarball)
     if docs:
-        path = f"docs/{name}-{version}.tar.gz"
-        found = await _fetch(mirror, path, lambda: mirror.docs(name, version))
+        found = await _fetch_docs(mirror, name, version)
         missing = found.status == "missing"
-        results.append(FileResult(path, "skipped", "it has no docs") if missing else found)
+        results.append(FileResult(found.path, "skipped", "it has no docs") if missing else found)
     # mix requests the registry entries of optional dependencies, even if they are not locked.
     release = (await mirror.releases.cached(name, version)).release
     for each in release.dependencies if release else ():
@@ -74,6 +75,36 @@ async def fetch_release(
     if mirror.rules.asks_for_licenses and not mirror.upstream.settings.offline:
         results = [await _fetch_licenses(mirror, each) for each in results]
     return await _commit(mirror, results)
+
+
+async def fetch_elixir_docs(mirror: Mirror) -> list[FileResult]:
+    """Cache the documentation of the newest stable Elixir.
+
+    No build needs it, and many networks block the host of its list. A file that cannot be cached
+    is therefore skipped, with the reason.
+    """
+    files = mirror.verified
+    results = [await _fetch(mirror, elixir_docs.LIST_PATH, lambda: elixir_docs.fetch_list(files))]
+    archives: list[FileResult] = []
+    # A new release's documentation can follow its builds.
+    for version in (await elixir_docs.listed_versions(files))[:ELIXIR_VERSIONS_TRIED]:
+        archives = await asyncio.gather(
+            *(_fetch_docs(mirror, name, version) for name in elixir_docs.APPLICATIONS)
+        )
+        if any(each.status != "missing" for each in archives):
+            break
+    return [_skip_if_failed(each) for each in await _commit(mirror, results + archives)]
+
+
+def _skip_if_failed(result: FileResult) -> FileResult:
+    if result.status in ("fetched", "had"):
+        return result
+    why = "the upstream does not provide this file" if result.status == "missing" else result.why
+    return FileResult(result.path, "skipped", f"Elixir's docs are not cached: {why}")
+
+
+async def _fetch_docs(mirror: Mirror, name: str, version: str) -> FileResult:
+    return await _fetch(mirror, f"docs/{name}-{version}.tar.gz", lambda: mirror.docs(name, version))
 
 
 async def _fetch_licenses(mirror: Mirror, result: FileResult) -> FileResult:

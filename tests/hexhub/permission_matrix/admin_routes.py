@@ -136,6 +136,7 @@ WRITE = (
     "POST /mirror/advisories",
     "POST /mirror/evict",
     "POST /mirror/fetch",
+    "POST /mirror/elixir-docs",
     "POST /mirror/lists",
     "POST /mirror/refresh",
     "POST /mirror/facts",

@@ -31,7 +31,7 @@ from hexhub.mirror.signatures.trust import (
 )
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.mirror.transfers.file_result import FileResult
-from hexhub.schema import ReleaseFacts, UpstreamRemoval
+from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval
 from hexhub.sites.operator.framework.paging import table_response
 from hexhub.sites.operator.framework.pipeline import (
     READ,
@@ -63,6 +63,14 @@ async def fetch(call: Call, *, name: str, version: str, checksum: str | None, do
 async def fetch_lists(call: Call) -> object:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))
+    return [asdict(each) for each in results]
+
+
+@routes.post("/mirror/elixir-docs", allow=WRITE)
+@Spec(returns=[FILE_RESULT])
+async def fetch_elixir_docs(call: Call) -> object:
+    """Prefetch the documentation of the newest stable Elixir, with a result for each file."""
+    results = await prefetch.fetch_elixir_docs(require_mirror(call, PUBLIC))
     return [asdict(each) for each in results]
 
 

@@ -105,6 +105,7 @@ async def change_mirror(probe):
         await probe.get(f"/repo{path}")
     for action, body in {
         "lists": None,
+        "elixir-docs": None,
         "fetch": {"name": "plug", "version": "1.0.0"},
         "resolve": {"name": "plug"},
         "refresh": {"path": "packages/plug"},

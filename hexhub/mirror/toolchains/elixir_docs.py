@@ -1,0 +1,47 @@
+"""Finds the versions of Elixir's own documentation.
+
+Elixir's applications have docs archives like packages, but no registry entries. Their versions
+therefore come from the list of Elixir builds.
+"""
+
+from __future__ import annotations
+
+import re
+
+from cachetools import LRUCache
+
+from hexhub.errors import HubError
+from hexhub.formats.packages.version import sort_key
+from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.toolchains import builds
+
+APPLICATIONS = ("eex", "elixir", "ex_unit", "iex", "logger", "mix")
+LIST_PATH = f"builds/elixir/{builds.LIST}"
+_NUMBER = "(?:0|[1-9][0-9]{0,3})"
+_STABLE_BUILD = re.compile(rf"^v({_NUMBER}\.{_NUMBER}\.{_NUMBER})(?:-otp-|\s)", re.MULTILINE)
+
+_versions_by_checksum: LRUCache[bytes, tuple[str, ...]] = LRUCache(4)
+
+
+async def fetch_list(files: VerifiedFiles) -> CacheResult:
+    """Cache the list of Elixir builds. Raises NotFound and the cache's errors."""
+    return await files.cache.get(LIST_PATH, builds.LISTS)
+
+
+async def listed_versions(files: VerifiedFiles) -> tuple[str, ...]:
+    """Return the stable versions in the cached list, newest first, without a request."""
+    if (row := files.index.get(LIST_PATH)) is None:
+        return ()
+    if row.checksum not in _versions_by_checksum:
+        try:
+            body = await files.read(row)
+        except HubError:
+            return ()
+        _versions_by_checksum[row.checksum] = await files.on_thread(lambda: _parse(body))
+    return _versions_by_checksum[row.checksum]
+
+
+def _parse(body: bytes) -> tuple[str, ...]:
+    versions = set(_STABLE_BUILD.findall(body.decode("ascii", "replace")))
+    return tuple(sorted(versions, key=sort_key, reverse=True))
