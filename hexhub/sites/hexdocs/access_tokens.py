@@ -25,7 +25,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.schema import PUBLIC, Membership, Session
-from hexhub.sites.shared.urls.docs_urls import DocsTarget
+from hexhub.sites.shared.urls.docs_urls import TOKEN_MARK, DocsTarget
 
 SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
 """Finds the session of a browser and sets the actor of the call."""
@@ -33,7 +33,6 @@ SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
 LIFETIME = timedelta(minutes=15)
 STEP_S = 300
 """Tokens issued within this many seconds are identical, so that browser caching works."""
-MARK = "~"
 
 
 def is_open(call: Call, repository: str) -> bool:
@@ -77,14 +76,14 @@ def derive_token(call: Call, place: DocsTarget, text: str, version: str) -> str:
     session = _session(call, place, text)
     if session is None:
         return ""
-    until = int(text.removeprefix(MARK).partition(".")[0], 16)
+    until = int(text.removeprefix(TOKEN_MARK).partition(".")[0], 16)
     return _encode_token(call, DocsTarget(place.repository, place.name, version), session, until)
 
 
 def _encode_token(call: Call, place: DocsTarget, session: Session, until: int) -> str:
     username = session.owner.partition(":")[2]
     name = base64.urlsafe_b64encode(username.encode()).decode().rstrip("=")
-    return f"{MARK}{until:x}.{name}.{_mac(call, place, session, until)}"
+    return f"{TOKEN_MARK}{until:x}.{name}.{_mac(call, place, session, until)}"
 
 
 def token_actor(call: Call, place: DocsTarget, text: str) -> Actor:
@@ -109,7 +108,7 @@ def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
     if session is None:
         return None
     username = session.owner.partition(":")[2]
-    expiry = int(text.removeprefix(MARK).partition(".")[0][:12], 16)
+    expiry = int(text.removeprefix(TOKEN_MARK).partition(".")[0][:12], 16)
     return CacheTerms(
         stamp=call.hub.topics.stamp(
             (place.repository, place.name),
@@ -127,7 +126,7 @@ def _session(call: Call, place: DocsTarget, text: str) -> Session | None:
     Page scripts can read the URL, so the token omits the session ID. A user has few sessions, and
     each is tried.
     """
-    until, _, rest = text.removeprefix(MARK).partition(".")
+    until, _, rest = text.removeprefix(TOKEN_MARK).partition(".")
     name, _, mac = rest.partition(".")
     try:
         expiry = int(until[:12], 16)

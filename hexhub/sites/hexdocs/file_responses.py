@@ -15,7 +15,7 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache.request_matcher import theme
 from hexhub.schema import Release
-from hexhub.sites.hexdocs import access_tokens, storage_shim
+from hexhub.sites.hexdocs import access_tokens, exdoc_shim, storage_shim
 from hexhub.sites.shared.urls import docs_urls, package_links
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
@@ -53,8 +53,12 @@ TYPES = {
     "webmanifest": "application/manifest+json",
 }
 OCTETS = "application/octet-stream"
-HASHED = re.compile(r"-[0-9A-Fa-f]{8,}\.(?:js|css|woff2?)$")
-"""Assets named by a content hash. In the name of a page or image, such digits are often a date."""
+HASHED = re.compile(r"(?:-[0-9A-Fa-f]{8,}|^dist/[^/]*-[A-Z2-7]{8})\.(?:js|css|woff2?)$")
+"""Assets named by a content hash, which is hexadecimal, or base 32 for ExDoc's bundled files.
+
+In the name of a page or image, such digits are often a date.
+"""
+GZIP_LEVEL = 5
 SANDBOX = (
     "sandbox allow-scripts allow-forms allow-popups allow-popups-to-escape-sandbox "
     "allow-downloads allow-modals; form-action {forms}"
@@ -95,17 +99,17 @@ def cache_scope(call: Call, place: DocsTarget) -> str:
 async def serve_file(
     call: Call, viewer: Viewer, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
 ) -> StreamResponse:
-    """Serve a docs archive's file, or 304. Pages get rewritten links and the storage shim."""
+    """Serve a docs archive's file, or 304. Pages get rewritten links and the shims."""
     suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
     content_type = TYPES.get(suffix, OCTETS)
     is_page = content_type.startswith("text/html")
-    script = _storage_shim(call, place) if is_page else b""
+    script = _shims(call, place) if is_page else b""
     etag, rewritten = entry.etag, None
     if (syntax := LINK_SYNTAX.get(content_type)) is not None:
         page = await package_links.offload(call, entry.size, partial(pack.read, entry))
         page, targets = await package_links.rewrite(call, viewer, release, page, syntax)
         if script or targets:
-            digest = hashlib.sha256(script + targets.encode()).hexdigest()[:8]
+            digest = hashlib.sha256(script + targets).hexdigest()[:8]
             etag, rewritten = f'{entry.etag[:-1]}-{digest}"', page
     headers = isolation_headers(call, place) | {
         "Content-Type": content_type,
@@ -116,6 +120,9 @@ async def serve_file(
         newest = DocsTarget(place.repository, place.name, None)
         canonical = docs_urls.page_url(call, newest, None, entry.path).partition("?")[0]
         headers["Link"] = f'<{canonical.removesuffix("index.html")}>; rel="canonical"'
+    if suffix == "livemd" and not access_tokens.is_open(call, place.repository):
+        # Browsers ignore the `download` attribute of a link in the sandbox.
+        headers["Content-Disposition"] = "attachment"
     if script and "Cookie" not in headers["Vary"]:
         headers["Vary"] += ", Cookie"
     if is_fresh(call.request, etag):
@@ -138,11 +145,12 @@ def serve_markdown(call: Call, place: DocsTarget, text: str) -> Response:
     return Response(body=text.encode(), headers=headers)
 
 
-def _storage_shim(call: Call, place: DocsTarget) -> bytes:
-    """Return the script that replaces the browser's storage in a sandboxed page."""
+def _shims(call: Call, place: DocsTarget) -> bytes:
+    """Return the scripts that a page needs in the sandbox."""
     base = docs_urls.base_path(call, place.repository, place.name)
     private = not access_tokens.is_open(call, place.repository)
-    return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")), private=private)
+    chosen = theme(call.request.headers.get("Cookie", ""))
+    return storage_shim.script(base, chosen, private=private) + exdoc_shim.script(private=private)
 
 
 def _body(
@@ -155,7 +163,7 @@ def _body(
     if script:
         has_type = page.lstrip()[:9].lower() == b"<!doctype"
         page = (DOCTYPE if has_type else b"") + script + page
-    return (gzip.compress(page, 2, mtime=0), True) if takes_gzip else (page, False)
+    return (gzip.compress(page, GZIP_LEVEL, mtime=0), True) if takes_gzip else (page, False)
 
 
 def _age(place: DocsTarget, entry: PackedFile, is_page: bool) -> str:

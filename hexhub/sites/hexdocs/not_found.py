@@ -1,24 +1,28 @@
-"""The page for missing documentation, which offers other versions and the package."""
+"""The page for missing or uncached documentation, which offers other versions and the package."""
 
 from __future__ import annotations
 
 import base64
 import hashlib
-from urllib.parse import quote
+from typing import NamedTuple
 
 from aiohttp.web import Response
 from markupsafe import Markup
 
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages
+from hexhub.errors import NotFound, Unreachable
+from hexhub.http import responses
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC
 from hexhub.sites.hexdocs import access_tokens
 from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
+from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
 OFFERED = 30
+GENERIC = "Page not found"
 STYLE = Markup(
     ":root{color-scheme:light dark}"
     "body{font:1rem/1.6 ui-sans-serif,system-ui,sans-serif;max-width:34rem;margin:15vh auto;"
@@ -38,64 +42,102 @@ PAGE = Markup(
     '<h1>{title}</h1><p>{text}</p>{offer}<p>{package}<a href="{url}/packages">All packages</a></p>'
     "</main></body></html>\n"
 )
+HEADERS = {
+    "Cache-Control": "no-store",
+    "X-Content-Type-Options": "nosniff",
+    "Referrer-Policy": "no-referrer",
+    "X-Robots-Tag": "noindex",
+    "Content-Security-Policy": (
+        f"default-src 'none'; style-src 'sha256-{DIGEST}'; frame-ancestors 'none'; "
+        "base-uri 'none'; form-action 'none'"
+    ),
+    # The version menu must distinguish a missing page from an expired token. A wildcard never
+    # lets a script read the response to a request with cookies.
+    "Access-Control-Allow-Origin": "*",
+}
 
 
-async def page(call: Call, message: str) -> Response:
-    """Render the 404 page for a documentation URL."""
-    repository, name = call.path.get("repository", PUBLIC), call.path.get("name", "")
-    known, versions = await _known(call, repository, name)
-    title, text = "Page not found", message
+class _Package(NamedTuple):
+    versions: list[str]
+    is_mirrored: bool
+
+
+async def page(call: Call, error: NotFound | Unreachable) -> Response:
+    """Render the 404 page for a documentation URL, or the 503 page if it is not cached."""
+    place, token, path = docs_urls.requested(call)
+    is_uncached = isinstance(error, Unreachable)
+    found = await _find(call, place, token, only_cached=is_uncached)
+    title, text = _describe(place, found, error)
     offer = package = Markup("")
-    if not known:
-        title, text = "No such documentation", "The package is private or does not exist."
-    elif not versions:
-        title = f"{name} has no documentation"
-        text = "Package owners can publish documentation with “mix hex.publish docs”."
-    elif message == "Page not found":
-        text = f"{name} has no documentation for this version. Available versions:"
-    if known:
-        address = package_links.package(call, DocsTarget(repository, name, None))
-        package = Markup('<a href="{}">{}</a> · ').format(address, name)
-    if versions:
-        base = docs_urls.base_path(call, repository, name)
+    if found is not None:
+        package = _package_links(call, place, path, found)
+    if found is not None and found.versions:
+        # Other versions probably have the page, unless this version exists and lacks it.
+        same_page = quote_path(path) if is_uncached or str(error) == GENERIC else ""
+        base = docs_urls.base_path(call, place.repository, place.name, here=docs_urls.is_hub(call))
         item = Markup('<li><a href="{}">{}</a></li>')
-        rows = [item.format(base, "latest")] + [
-            item.format(f"{base}{quote(version, safe=docs_urls.SAFE)}/", version)
-            for version in versions[:OFFERED]
+        rows = [item.format(base + same_page, "latest")] + [
+            item.format(f"{base}{quote_segment(version)}/{same_page}", version)
+            for version in found.versions[:OFFERED]
         ]
         offer = Markup("<ul>{}</ul>").format(Markup("").join(rows))
     body = PAGE.format(
         title=title, style=STYLE, text=text, offer=offer, package=package, url=call.hub.url
     )
     return Response(
-        status=404,
+        status=503 if is_uncached else 404,
         text=body,
         content_type="text/html",
-        headers={
-            "Cache-Control": "no-store",
-            "X-Content-Type-Options": "nosniff",
-            "Referrer-Policy": "no-referrer",
-            "X-Robots-Tag": "noindex",
-            "Content-Security-Policy": (
-                f"default-src 'none'; style-src 'sha256-{DIGEST}'; frame-ancestors 'none'; "
-                "base-uri 'none'; form-action 'none'"
-            ),
-        },
+        headers=responses.error_headers(call, error) | HEADERS,
     )
 
 
-async def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str]]:
-    """Whether this reader may see the package, and which versions have documentation."""
-    rest = [part for part in call.path.get("rest", "").split("/") if part]
+def _describe(
+    place: DocsTarget, found: _Package | None, error: NotFound | Unreachable
+) -> tuple[str, str]:
+    """Return the page's title and text."""
+    name = place.name
+    if isinstance(error, Unreachable):
+        advice = "Try again later, or ask an administrator to prefetch it."
+        advice = "Cached versions:" if found and found.versions else advice
+        return "Documentation not cached", f"The hub cannot download it: {error}. {advice}"
+    if found is None:
+        return "No such documentation", "The package is private or does not exist."
+    if not found.versions:
+        text = "Package owners can publish documentation with “mix hex.publish docs”."
+        text = "The hub's upstream does not provide it." if found.is_mirrored else text
+        return f"{name} has no documentation", text
+    if str(error) == GENERIC:
+        return GENERIC, f"{name} has no documentation for this version. Available versions:"
+    return GENERIC, str(error)
+
+
+def _package_links(call: Call, place: DocsTarget, path: str, found: _Package) -> Markup:
+    link = Markup('<a href="{}">{}</a> · ')
+    if found.is_mirrored and upstream_docs.is_elixir(place.name):
+        inside = "/".join(filter(None, (place.name, place.version, path)))
+        # A mistyped URL can have a token elsewhere in its path.
+        inside = quote_path(inside.partition(docs_urls.TOKEN_MARK)[0])
+        return link.format(f"https://hexdocs.pm/{inside}", "Open on hexdocs.pm")
+    return link.format(package_links.package(call, place), place.name)
+
+
+async def _find(
+    call: Call, place: DocsTarget, token: str | None, *, only_cached: bool
+) -> _Package | None:
+    """Return the package's documented versions; None if it is missing or hidden from the reader."""
     actor = call.actor
-    for at, part in enumerate(rest[:2]):
-        if part.startswith(access_tokens.MARK) and actor.anonymous:
-            place = DocsTarget(repository, name, rest[0] if at else None)
-            actor = access_tokens.token_actor(call, place, part)
-    if not access_tokens.may_read(call, actor, DocsTarget(repository, name, None)):
-        return False, []
+    if token is not None and actor.anonymous:
+        actor = access_tokens.token_actor(call, place, token)
+    if not access_tokens.may_read(call, actor, place):
+        return None
     viewer = Viewer(actor, call.hub.anonymous)
     with call.hub.store.view() as view:
-        known = packages.get(view, viewer, repository, name) is not None
-    releases = (await visibility.hosted_releases(call.hub, viewer, repository, name)).with_docs
-    return known, [each.version for each in releases.all]
+        is_hosted = packages.get(view, viewer, place.repository, place.name) is not None
+    if is_hosted:
+        hosted = await visibility.hosted_releases(call.hub, viewer, place.repository, place.name)
+        return _Package([each.version for each in hosted.with_docs.all], is_mirrored=False)
+    releases = await upstream_docs.documented_releases(call, place, only_cached=only_cached)
+    if releases is None:
+        return None
+    return _Package([each.version for each in releases], is_mirrored=True)

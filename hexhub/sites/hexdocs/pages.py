@@ -4,22 +4,19 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.errors import HubError, Malformed, NotFound
-from hexhub.formats.packages.version import Version
+from hexhub.errors import HubError, NotFound, Unreachable
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.schema import PUBLIC, Release
+from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
-from hexhub.sites.repo_mirror import SHORT_TTL_S
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.content import docs_markdown, upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links
@@ -35,8 +32,8 @@ def routes(recognise: SessionLoader) -> Routes:
         try:
             await recognise(call)
             return await handler(call)
-        except NotFound as error:
-            return await not_found.page(call, str(error))
+        except (NotFound, Unreachable) as error:
+            return await not_found.page(call, error)
         except (HubError, ClusterError) as error:
             return responses.error_text(call, error)
 
@@ -68,13 +65,10 @@ async def _robots(call: Call) -> StreamResponse:
 
 async def show(call: Call) -> StreamResponse:
     """Serve an uploaded or generated documentation file."""
-    repository, name = call.path.get("repository", PUBLIC), call.path["name"]
-    rest = [part for part in call.path.get("rest", "").split("/") if part]
-    version = rest.pop(0) if rest and _is_version(rest[0]) else None
-    place = DocsTarget(repository, name, version)
-    token = rest.pop(0) if rest and rest[0].startswith(access_tokens.MARK) else None
-    path = "/".join(rest)
-    if not docs_urls.is_right_host(call) and access_tokens.is_open(call, repository):
+    place, token, path = docs_urls.requested(call)
+    repository, name, version = place.repository, place.name, place.version
+    # A sign-in gateway exempts token URLs, so a token that is not checked must not serve a file.
+    if access_tokens.is_open(call, repository) and (token or not docs_urls.is_right_host(call)):
         return file_responses.redirect(
             docs_urls.page_url(call, place, None, _with_trailing_slash(call, path))
         )
@@ -90,10 +84,10 @@ async def show(call: Call) -> StreamResponse:
     try:
         release, releases = await _release(call, viewer, place)
     except NotFound:
-        if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
-            soon = call.now.timestamp() + SHORT_TTL_S
-            call.cache_terms = msgspec.structs.replace(terms, until=min(soon, terms.until or soon))
+        upstream_docs.limit_caching(call)
         release, releases = await upstream_docs.find(call, place)
+        if path == "docs_config.js":
+            releases = await upstream_docs.documented_releases(call, place) or [release]
     if path == "docs_config.js":
         return generated.docs_config(call, place, releases, token)
     if path == "sitemap.xml" and version is None and access_tokens.is_open(call, repository):
@@ -144,14 +138,6 @@ async def _release(call: Call, viewer: Viewer, place: DocsTarget) -> tuple[Relea
     if release is None:
         raise NotFound
     return release, releases.all
-
-
-def _is_version(text: str) -> bool:
-    try:
-        Version.parse(text)
-    except Malformed:
-        return False
-    return True
 
 
 async def _file(

@@ -31,7 +31,7 @@ EXCEPTIONS = {
     "shared/catalog/availability.py blocked_in_list": "annotates the entries that a lookup returned",
     "shared/catalog/download_history.py read_page": "is unrestricted only on the administration page",
     "shared/catalog/git_releases.py permitted": "reads on a thread, after packages.get",
-    "shared/urls/package_links.py _resolve": "rewrites the links of a page that all its readers share",
+    "shared/urls/package_links.py LinkResolver": "rewrites the links of a page that all its readers share",
     "shared/projects/projects_git.py verify": "reads expired releases too, after may_see",
     "web/packages/cached_packages.py _hidden": "only removes names from a list",
 }

@@ -13,7 +13,7 @@ from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.content import readmes
-from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.url_quoting import quote_path
 from hexhub.storage.unpacked import Pack
 
@@ -94,4 +94,4 @@ async def _render(
             False,
             address,
         )
-    return Changelog(Markup(html), whole, address)
+    return Changelog(await package_links.rewrite_sanitized(call, release, html), whole, address)

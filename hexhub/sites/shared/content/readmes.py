@@ -13,7 +13,7 @@ from hexhub.http.call import Call
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.storage.unpacked import Pack, PackedFile
 
 READMES = (
@@ -90,7 +90,7 @@ async def render(
         )
     except RenderLimitExceeded as error:
         return Readme(render_source("README", text, isinstance(error, RenderPending)), [])
-    return Readme(Markup(html), addresses)
+    return Readme(await package_links.rewrite_sanitized(call, release, html), addresses)
 
 
 def render_source(what: str, text: str, follows: bool) -> Markup:

@@ -7,8 +7,10 @@ from urllib.parse import quote, urlsplit
 
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
+from hexhub.sites.shared.urls.package_paths import is_version
 
 SAFE = "/@:+!$&'()*,;=-._~"
+TOKEN_MARK = "~"
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +20,15 @@ class DocsTarget:
     repository: str
     name: str
     version: str | None
+
+
+def requested(call: Call) -> tuple[DocsTarget, str | None, str]:
+    """Return the target, the access token and the file path in a documentation route's URL."""
+    rest = [part for part in call.path.get("rest", "").split("/") if part]
+    version = rest.pop(0) if rest and is_version(rest[0]) else None
+    token = rest.pop(0) if rest and rest[0].startswith(TOKEN_MARK) else None
+    place = DocsTarget(call.path.get("repository", PUBLIC), call.path["name"], version)
+    return place, token, "/".join(rest)
 
 
 def is_hub(call: Call) -> bool:

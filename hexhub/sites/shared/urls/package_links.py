@@ -1,23 +1,24 @@
-"""Rewrites links to hex.pm and hexdocs.pm that refer to packages on this hub.
+"""Resolves links to hex.pm and hexdocs.pm, for documentation, READMEs, changelogs and link lists.
 
-Following such a link would disclose a private name, or open an unrelated package of the same name.
+For a hosted package, such a link would disclose a private name, or open an unrelated package of the
+same name. For a mirrored one, it would fail behind an air gap. Resolving sends no upstream request.
 
-All readers of a page share one cached response. The result therefore depends only on the page's own
-repository and the public one, which all of those readers can see. A key for named packages sees less
-of that repository, and never shares a cached response.
+All readers of a docs page share one cached response. The result therefore depends only on the page's
+own repository and the public one, which all of those readers can see. A key for named packages sees
+less of that repository, and never shares a cached response.
 """
 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Callable
 from typing import TypeVar
 from urllib.parse import quote
 
 import msgspec
+from markupsafe import Markup
 
 from hexhub.derived import change_counters
 from hexhub.domain.accounts import viewers
@@ -25,8 +26,10 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.sites.shared.urls import docs_urls
+from hexhub.sites.shared.content import upstream_docs
+from hexhub.sites.shared.urls import docs_urls, hexpm_urls
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
+from hexhub.sites.shared.urls.hexpm_urls import Link
 
 T = TypeVar("T")
 
@@ -34,22 +37,110 @@ ON_LOOP_MAX = 128 * 1024
 """Larger files are processed on a thread."""
 TRACKED_NAMES_MAX = 32
 """A page that links to more packages is invalidated by any change to their repositories."""
-LOOKUP_BATCH = 200
+LOOKUP_BATCH = 50
 
-_URL = (
-    rb"https?://(?:(?P<subdomain>[\w-]{1,255}+)\.)?"
-    rb"(?P<site>hexdocs\.pm|hexorgs\.pm|hex\.pm/packages|hex\.pm/preview)"
-    rb"""(?P<path>/[^"'?#\s()<>]*+)?(?=["'?#)>\s])"""
-)
-HTML = re.compile(rb"""(?P<prefix>href=["'])""" + _URL)
+_URL = rf"""(?P<url>{hexpm_urls.PATTERN})(?:(?<==)|(?=["'?#)>\s]))""".encode()
+HTML = re.compile(rb"""(?P<prefix>href=["']|data-engine-url=["'])""" + _URL)
 MARKDOWN = re.compile(rb"(?P<prefix>\]\(|\]: |<)" + _URL)
-_NAME = re.compile(r"[A-Za-z0-9_]{1,255}")
+# The sanitizer does not escape quotes in text, so a code sample can contain `href="`.
+_SANITIZED = re.compile(rb'(?P<prefix><a (?:(?:title|id)="[^"]*+" ){0,2}href=")' + _URL)
 
 
-@dataclass(frozen=True, slots=True)
-class _Target:
-    package_url: str
-    docs_url: str
+class LinkResolver:
+    """Resolves the links in a release's content for one reader, and updates the cache terms."""
+
+    def __init__(self, call: Call, viewer: Viewer, release: Release) -> None:
+        self._call, self._viewer, self._release = call, viewer, release
+        self._repositories = tuple(dict.fromkeys((release.repository, PUBLIC)))
+        # ExDoc links to the OTP application, whose name can differ from the package's.
+        self._declared = {
+            name: each for each in release.requirements for name in (each.package, each.app)
+        }
+        self._hosted: dict[str, DocsTarget | None] = {}
+        self._mirrored: dict[DocsTarget, DocsTarget | None] = {}
+
+    async def resolve(self, url: str) -> str:
+        """Return the URL of the link's target on this hub, or else `url`."""
+        if (query := hexpm_urls.search_query(url)) is not None:
+            return f"{self._call.hub.url}/search?{query}"
+        links = hexpm_urls.parse(url, self._release.repository)
+        for link in links:
+            if link.name not in self._hosted:
+                self._hosted[link.name] = self._find_hosted(link.name)
+            if (place := self._hosted[link.name]) is not None:
+                return self._url(place, link)
+        for link in links:
+            if (found := await self._resolve_mirrored(link)) is not None:
+                return found
+        return url
+
+    def _find_hosted(self, name: str) -> DocsTarget | None:
+        hub, release, repositories = self._call.hub, self._release, self._repositories
+        is_own = name in (release.package, release.app)
+        if is_own:
+            name = release.package
+            if release.repository != PUBLIC:
+                return DocsTarget(release.repository, name, None)
+        elif (requirement := self._declared.get(name)) is not None:
+            name = requirement.package
+            repositories = tuple(each for each in repositories if each == requirement.repository)
+            if PUBLIC not in (release.repository, requirement.repository):
+                # No lookup: the name stays private even if the dependency has been removed.
+                valid = all(map(hexpm_urls.is_name, (name, requirement.repository)))
+                return DocsTarget(requirement.repository, name, None) if valid else None
+        self._track(name if len(self._hosted) < TRACKED_NAMES_MAX else "")
+        with hub.store.view() as view:
+            for repository in repositories:
+                if (
+                    viewers.may_see(view, self._viewer, repository, name)
+                    and view.get(Package, repository, name) is not None
+                    and (is_own or hub.source_of(repository, name) is PackageSource.HOSTED)
+                ):
+                    return DocsTarget(repository, name, None)
+        return None
+
+    async def _resolve_mirrored(self, link: Link) -> str | None:
+        call, requirement = self._call, self._declared.get(link.name)
+        is_public = link.is_public and (requirement is None or requirement.repository == PUBLIC)
+        if call.hub.mirror is None or not is_public:
+            return None
+        upstream_docs.limit_caching(call)
+        place = DocsTarget(PUBLIC, requirement.package if requirement else link.name, None)
+        if link.kind != "docs":
+            # Another package's files need its tarball, which a rule or a missing sign-in can block.
+            has_page = link.kind == "package" or place.name == self._release.package
+            is_served = has_page and await upstream_docs.has_package(call, place.name)
+            return self._url(place, link) if is_served else None
+        if link.has_version_alias or not upstream_docs.may_read(call, self._viewer):
+            return None
+        place = DocsTarget(PUBLIC, place.name, link.version)
+        if place not in self._mirrored:
+            self._mirrored[place] = await upstream_docs.link_target(call, place)
+        if (served := self._mirrored[place]) is None:
+            return None
+        return self._url(place, link if served == place else link.without_version())
+
+    def _url(self, place: DocsTarget, link: Link) -> str:
+        call, path = self._call, link.path
+        if link.kind == "docs":
+            # Always the hub's host: it has the session, and redirects to DOCS_HOST.
+            base = call.hub.url + docs_urls.base_path(call, place.repository, place.name, here=True)
+        else:
+            base = package(call, place) + ("/" if path else "")
+            if path and link.kind == "files":
+                version, _, file = path.partition("/show")
+                path = f"{version.rstrip('/')}/files{file}"
+        return base + path + link.suffix
+
+    def _track(self, name: str) -> None:
+        """Invalidate the cached response when this package is published, moved or removed."""
+        call = self._call
+        if (terms := call.cache_terms) is not None:
+            stamp = call.hub.topics.counters.stamp(
+                change_counters.slot_for(repository, name) for repository in self._repositories
+            )
+            merged = tuple(dict.fromkeys(terms.stamp + stamp))
+            call.cache_terms = msgspec.structs.replace(terms, stamp=merged)
 
 
 def package(call: Call, place: DocsTarget) -> str:
@@ -67,112 +158,35 @@ async def offload(call: Call, size: int, work: Callable[[], T]) -> T:
 
 async def rewrite(
     call: Call, viewer: Viewer, release: Release, page: bytes, syntax: re.Pattern[bytes]
-) -> tuple[bytes, str]:
-    """Point a page's hex.pm and hexdocs.pm links at this hub, for packages hosted here.
+) -> tuple[bytes, bytes]:
+    """Resolve a page's links. Returns the page, and a digest of any changes for its ETag."""
+    urls = await offload(
+        call, len(page), lambda: dict.fromkeys(link["url"] for link in syntax.finditer(page))
+    )
+    resolver, targets, digest = LinkResolver(call, viewer, release), {}, hashlib.sha256()
+    for count, url in enumerate(urls, start=1):
+        resolved = await resolver.resolve(url.decode("utf-8", "surrogateescape"))
+        if (target := resolved.encode("utf-8", "surrogateescape")) != url:
+            targets[url] = target
+            digest.update(b"%d %b " % (count, target))
+        if count % LOOKUP_BATCH == 0:
+            await asyncio.sleep(0)
+    if not targets:
+        return page, b""
 
-    Returns the rewritten page, and a description of the link targets for its ETag.
-    Adds the linked packages to the call's cache terms.
-    """
+    def replace(link: re.Match[bytes]) -> bytes:
+        return link["prefix"] + targets.get(link["url"], link["url"])
 
-    def linked_names() -> list[str]:
-        links = syntax.finditer(page)
-        return sorted({name for link in links for name, _ in _readings(link, release.repository)})
-
-    targets = await _resolve(call, viewer, release, await offload(call, len(page), linked_names))
-    if targets:
-        replace = partial(_replace, release.repository, targets)
-        page = await offload(call, len(page), partial(syntax.sub, replace, page))
-    return page, " ".join(f"{name}={target.docs_url}" for name, target in targets.items())
+    return await offload(call, len(page), lambda: syntax.sub(replace, page)), digest.digest()
 
 
 async def rewrite_markdown(call: Call, viewer: Viewer, release: Release, text: str) -> str:
-    """Return Markdown whose hex.pm and hexdocs.pm links to hosted packages point at this hub."""
+    """Resolve the links in Markdown."""
     page, _ = await rewrite(call, viewer, release, text.encode(), MARKDOWN)
     return page.decode()
 
 
-def _readings(link: re.Match[bytes], repository: str) -> list[tuple[str, str]]:
-    """Return the possible (package name, remaining path) pairs of a link, most specific first."""
-    subdomain = (link["subdomain"] or b"").decode().replace("-", "_")
-    path = (link["path"] or b"").decode("latin-1").removeprefix("/")
-    if link["site"] == b"hexorgs.pm":
-        paths = [path] if subdomain == repository else []
-    elif link["site"] != b"hexdocs.pm":
-        paths = [path.removeprefix(f"{repository}/"), path]
-    elif subdomain in ("", "www"):
-        paths = [path]
-    elif subdomain == repository:  # hex.pm's URL for an organization's documentation
-        paths = [path, f"{subdomain}/{path}"]
-    else:
-        paths = [f"{subdomain}/{path}"]
-    parts = (each.partition("/") for each in paths)
-    return [(name, rest) for name, _, rest in parts if _NAME.fullmatch(name)]
-
-
-def _replace(repository: str, targets: Mapping[str, _Target], link: re.Match[bytes]) -> bytes:
-    for name, rest in _readings(link, repository):
-        if (target := targets.get(name)) is None:
-            continue
-        if link["site"] in (b"hexdocs.pm", b"hexorgs.pm"):
-            base = target.docs_url
-        else:
-            base = target.package_url + ("/" if rest else "")
-            if rest and link["site"] == b"hex.pm/preview":
-                version, _, file = rest.partition("/show")
-                rest = f"{version.rstrip('/')}/files{file}"
-        return b"".join((link["prefix"], base.encode(), rest.encode("latin-1")))
-    return link[0]
-
-
-async def _resolve(
-    call: Call, viewer: Viewer, release: Release, names: list[str]
-) -> dict[str, _Target]:
-    """Map the linked names to the packages on this hub that the viewer may see."""
-    visible = tuple(dict.fromkeys((release.repository, PUBLIC)))
-    # ExDoc links to the OTP application, whose name can differ from the package's.
-    declared = {name: each for each in release.requirements for name in (each.package, each.app)}
-    _track(call, visible, [declared[name].package if name in declared else name for name in names])
-
-    def locate(name: str) -> DocsTarget | None:
-        if name in (release.package, release.app):
-            return DocsTarget(release.repository, release.package, None)
-        repositories = visible
-        if (requirement := declared.get(name)) is not None:
-            name = requirement.package
-            repositories = tuple(each for each in visible if each == requirement.repository)
-            if PUBLIC not in (release.repository, requirement.repository):
-                # No lookup: the name stays private even if the dependency has been removed.
-                valid = _NAME.fullmatch(name) and _NAME.fullmatch(requirement.repository)
-                return DocsTarget(requirement.repository, name, None) if valid else None
-        with call.hub.store.view() as view:
-            for repository in repositories:
-                if repository != PUBLIC and not viewers.may_see(view, viewer, repository, name):
-                    continue
-                exists = view.get(Package, repository, name) is not None
-                if exists and call.hub.source_of(repository, name) is PackageSource.HOSTED:
-                    return DocsTarget(repository, name, None)
-        return None
-
-    targets = {}
-    for count, name in enumerate(names, start=1):
-        if (place := locate(name)) is not None:
-            # Always the hub's host: it has the session, and redirects to DOCS_HOST.
-            path = docs_urls.base_path(call, place.repository, place.name, here=True)
-            targets[name] = _Target(package(call, place), call.hub.url + path)
-        if count % LOOKUP_BATCH == 0:
-            await asyncio.sleep(0)
-    return targets
-
-
-def _track(call: Call, repositories: tuple[str, ...], names: list[str]) -> None:
-    """Invalidate the cached response when one of these packages is published, moved or removed."""
-    if (terms := call.cache_terms) is None:
-        return
-    tracked = names if len(names) <= TRACKED_NAMES_MAX else [""]
-    stamp = call.hub.topics.counters.stamp(
-        change_counters.slot_for(repository, name)
-        for repository in repositories
-        for name in tracked
-    )
-    merged = tuple(dict.fromkeys(terms.stamp + stamp))
-    call.cache_terms = msgspec.structs.replace(terms, stamp=merged)
+async def rewrite_sanitized(call: Call, release: Release, html: str) -> Markup:
+    """Resolve the links in a rendered README or changelog, which is cached for all readers."""
+    page, _ = await rewrite(call, call.viewer, release, html.encode(), _SANITIZED)
+    return Markup(page.decode())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from functools import partial
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -18,8 +19,9 @@ from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import readmes
-from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.content import docs_fallback, readmes
+from hexhub.sites.shared.urls import package_links, package_paths
+from hexhub.sites.shared.urls.url_quoting import quote_path
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack
@@ -52,10 +54,12 @@ MISSING_IMAGE = (
 )
 
 
-async def _pack(call: Call, repository: str, name: str, version: str) -> tuple[Release, Pack]:
+async def _pack(
+    call: Call, repository: str, name: str, version: str
+) -> tuple[visibility.VisiblePackage, Release, Pack]:
     shown = await visibility.find(call, repository, name)
     release = shown.release(version)
-    return release, await visibility.contents(call, shown, release)
+    return shown, release, await visibility.contents(call, shown, release)
 
 
 async def tree_context(
@@ -88,10 +92,11 @@ async def file(
     call: Call, repository: str, name: str, version: str, path: str
 ) -> StreamResponse | None:
     """Show a file. Returns None if the path is a folder or does not exist."""
-    release, pack = await _pack(call, repository, name, version)
+    shown, release, pack = await _pack(call, repository, name, version)
     entry = pack.find(path)
     if entry is None:
-        return None
+        is_folder = pack.list_folder(path, 0, 0)[1] > 0
+        return None if is_folder else await _redirect_to_docs(call, shown, release, path)
     text = source_text.read(pack.read(entry)) if entry.size <= SHOWN_MAX else None
     lines, follows = (
         await _lines(call, release, path, for_source(text.lines)) if text else (None, False)
@@ -115,6 +120,19 @@ async def file(
     )
 
 
+async def _redirect_to_docs(
+    call: Call, shown: visibility.VisiblePackage, release: Release, path: str
+) -> Response | None:
+    """Redirect to the documentation's copy of a guide or an image that is not packaged."""
+    suffix = PurePosixPath(path).suffix.lower().lstrip(".")
+    if suffix not in docs_fallback.GUIDE_TYPES and suffix not in IMAGE_TYPES:
+        return None
+    if (found := await docs_fallback.find(call, shown, release, path)) is None:
+        return None
+    base = package_paths.docs_path(release.repository, release.package, release.version)
+    return pages.redirect(base + quote_path(found[1].path), status=302)
+
+
 async def _lines(call: Call, release: Release, path: str, text: str) -> tuple[list[Markup], bool]:
     """Return highlighted lines (plain as a fallback) and whether highlighting is pending."""
     try:
@@ -135,9 +153,11 @@ def missing_image() -> Response:
 
 async def raw(call: Call, repository: str, name: str, version: str, path: str) -> StreamResponse:
     """Serve a raw file. Only images get their real content type, so that no script can run."""
-    _, pack = await _pack(call, repository, name, version)
+    shown, release, pack = await _pack(call, repository, name, version)
     entry = pack.find(path)
     suffix = PurePosixPath(path).suffix.lower().lstrip(".")
+    if entry is None and suffix in IMAGE_TYPES:
+        pack, entry = await docs_fallback.find(call, shown, release, path) or (pack, None)
     if entry is None and suffix in IMAGE_TYPES and not pages.wants_page(call.request):
         return missing_image()
     if entry is None:
@@ -148,7 +168,7 @@ async def raw(call: Call, repository: str, name: str, version: str, path: str) -
     } | SANDBOX_HEADERS
     if is_fresh(call.request, entry.etag):
         return Response(status=304, headers=headers)
-    body = pack.read(entry)
+    body = await package_links.offload(call, entry.size, partial(pack.read, entry))
     text = source_text.read(body[:SNIFF_SIZE], part=len(body) > SNIFF_SIZE)
     kind = f"text/plain; charset={text.charset}" if text else "application/octet-stream"
     headers["Content-Type"] = IMAGE_TYPES.get(suffix) or kind

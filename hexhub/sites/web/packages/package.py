@@ -14,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
-from hexhub.sites.shared.content import attestations
+from hexhub.sites.shared.content import attestations, upstream_docs
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import (
@@ -120,6 +120,7 @@ async def render_page(
     if values["install"] and repository != PUBLIC and not available.mirrored:
         line = snippets.mix_with_organization(release, values["upper_bound"])
         values["install"].append(("mix.exs (organization:)", line))
+    values["docs"] = _docs_link(call, found, release)
     values["blocked_dependencies"] = await blocked_dependencies.find(call, release)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
@@ -127,6 +128,17 @@ async def render_page(
     values |= {"error_message": error_message, "errors": errors or {}}
     values |= await TABS[tab](call, found, release, values)
     return pages.page("packages/package.html", **values | dict(more or {}))
+
+
+def _docs_link(call: Call, found: visibility.VisiblePackage, release: Release) -> str | None:
+    """Return the path of the release's documentation, or else of the package's latest."""
+    versions = {each.version for each in found.listed.with_docs.all}
+    if not found.ours:
+        versions = upstream_docs.servable_versions(call, release.package, versions)
+    if not versions:
+        return None
+    version = release.version if release.version in versions else None
+    return package_paths.docs_path(release.repository, release.package, version)
 
 
 def _shared_context(

@@ -23,6 +23,7 @@ from hexhub.schema import PUBLIC, AuditRecord, Owner, Package, Release, Requirem
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.catalog.availability import Availability
 from hexhub.sites.shared.content import changelogs, readmes
+from hexhub.sites.shared.urls.package_links import LinkResolver
 from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
 from hexhub.sites.web.packages import (
@@ -45,6 +46,10 @@ async def _readme(
     has_files = values["available"].has_files(release.version)
     readme = await readmes.render(call, found, release) if has_files else None
     facts = _sidebar_context(call, found, release, of_version=values["by_version"])
+    resolver = LinkResolver(call, call.viewer, release)
+    facts["links"] = [
+        (label, url and await resolver.resolve(url)) for label, url in _links(found.package)
+    ]
     before = _diff_base(values["available"], release)
     return {"readme": readme.html if readme else None, "before": before, **facts}
 
@@ -84,7 +89,6 @@ def _sidebar_context(
         "unproven": found.listed.without_ci,
         "downloads": counted.by_period(),
         "chart": chart.weekly(counted.recent, today),
-        "links": list(_links(package)),
     }
 
 

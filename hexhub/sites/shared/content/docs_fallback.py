@@ -1,0 +1,49 @@
+"""Finds a README's images and guides in the docs archive, because mix does not package `guides/`."""
+
+from __future__ import annotations
+
+import re
+from pathlib import PurePosixPath
+
+from hexhub.errors import HubError
+from hexhub.http.call import Call
+from hexhub.schema import PUBLIC, Release
+from hexhub.sites.shared.catalog.visibility import VisiblePackage
+from hexhub.sites.shared.content import upstream_docs
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
+from hexhub.storage.unpacked import Pack, PackedFile
+
+GUIDE_TYPES = frozenset({"md", "livemd", "cheatmd", "html"})
+DEPTH_MAX = 8
+
+
+async def find(
+    call: Call, package: VisiblePackage, release: Release, path: str
+) -> tuple[Pack, PackedFile] | None:
+    """Return the file that ExDoc generated from a source path, if the release's docs have it."""
+    checksum = release.docs_checksum
+    if not package.ours:
+        if not upstream_docs.may_read(call, call.viewer):
+            return None
+        place = DocsTarget(PUBLIC, release.package, release.version)
+        try:
+            checksum = (await upstream_docs.find(call, place))[0].docs_checksum
+        except HubError:
+            return None
+    if checksum is None:
+        return None
+    pack = await call.hub.files.unpacked.get("docs", checksum)
+    entries = (pack.entries.get(each) for each in _candidates(PurePosixPath(path)))
+    return next(((pack, entry) for entry in entries if entry is not None), None)
+
+
+def _candidates(path: PurePosixPath) -> list[str]:
+    """ExDoc writes all guides to the top level, and copies an assets folder under a new name."""
+    if path.suffix.lower().lstrip(".") in GUIDE_TYPES:
+        page = re.sub(r"\W+", "-", path.stem).strip("-").lower()
+        if page in ("readme", "index") and len(path.parts) > 1:
+            return []  # the page of this name belongs to another file
+        return [f"{path.stem}.html", f"{page}.html"]
+    parts = path.parts[-DEPTH_MAX:]
+    endings = ["/".join(parts[start:]) for start in range(len(parts))]
+    return [prefix + ending for ending in endings for prefix in ("", "assets/")]
