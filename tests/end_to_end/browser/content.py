@@ -38,33 +38,6 @@ EVIL_README = """# Evil <script>window.hacked = 1</script>
 <iframe src="/dashboard"></iframe><form action="/logout" method="post"><button>x</button></form>
 """
 
-MODULE = """
-const out = document.querySelector("#out");
-const before = localStorage.getItem("theme");
-localStorage.setItem("theme", "night");
-localStorage.opened = Number(localStorage.opened || 0) + 1;
-await document.fonts.ready;
-const menu = document.querySelector("select");
-for (const each of window.versionNodes || []) {
-  menu.add(new Option(each.version, each.url, each.latest, document.title.endsWith(each.version)));
-}
-menu.addEventListener("change", async () => {
-  const there = `${menu.value}/${location.pathname.split("/").pop()}`;
-  const found = await fetch(there, { method: "HEAD" }).then((answer) => answer.ok, () => false);
-  location.href = found ? there : menu.value;
-});
-const module = await import("./part-0A1B2C3D.js");
-out.textContent = JSON.stringify({
-  before,
-  theme: localStorage.getItem("theme"),
-  kept: Object.keys(localStorage).sort().join(),
-  versions: window.versionNodes ? versionNodes.map((each) => each.version) : null,
-  items: window.searchData ? searchData.items.length : null,
-  part: module.part,
-  colour: getComputedStyle(document.body).color,
-});
-"""
-
 EVIL_DOCS = """
 const seen = {};
 const attempt = async (name, work) => {
@@ -152,19 +125,9 @@ def fill(node: RunningNode) -> Filled:
 
 
 def ex_doc(name: str, version: str) -> dict[str, bytes]:
-    """Documentation in the shape of ExDoc's: hashed assets, modules, search data, a version menu."""
+    """A page and ExDoc's search data, for the default tier. To read docs, use `real_docs`."""
     module = name.capitalize()
-    page = (
-        '<!DOCTYPE html>\n<html lang="en"><head><meta charset="utf-8">'
-        f"<title>{module} v{version}</title>"
-        '<link rel="stylesheet" href="dist/html-elixir-1A2B3C4D.css">'
-        '<script src="docs_config.js" defer></script>'
-        '<script src="dist/search_data-AABBCCDD.js" defer></script>'
-        '<script src="dist/html-9F8E7D6C.js" type="module"></script></head>'
-        f'<body><select aria-label="Version"></select>'
-        f'<main><h1>{module} v{version}</h1><p id="out">no script ran</p>'
-        f'<a href="{module}.html">{module}</a></main></body></html>'
-    ).encode()
+    page = f'<!DOCTYPE html><html lang="en"><title>{module} v{version}</title>'.encode()
     items = [
         {"type": "module", "title": module, "ref": f"{module}.html", "doc": "Keeps things warm."},
         {
@@ -177,10 +140,5 @@ def ex_doc(name: str, version: str) -> dict[str, bytes]:
     return {
         "index.html": page,
         f"{module}.html": page,
-        "404.html": page,
-        "search.html": page,
-        "dist/html-elixir-1A2B3C4D.css": b"body { color: rgb(1, 2, 3) }",
-        "dist/html-9F8E7D6C.js": MODULE.encode(),
-        "dist/part-0A1B2C3D.js": b'export const part = "imported";',
         "dist/search_data-AABBCCDD.js": b"searchData=" + json.dumps({"items": items}).encode(),
     }

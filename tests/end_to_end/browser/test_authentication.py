@@ -16,10 +16,10 @@ import pyotp
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from tests.end_to_end.browser import real_docs
 from tests.end_to_end.browser.conftest import PATIENCE_MS
-from tests.end_to_end.browser.content import Filled, ex_doc
+from tests.end_to_end.browser.content import Filled
 from tests.support.node import PASSWORD, RunningNode
-from tests.support.packages import tarball
 
 VERIFIER = "v" * 64
 MIX = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
@@ -91,6 +91,7 @@ def page(node: RunningNode, chromium: Browser, secrets: dict[str, str]) -> Itera
     page.fill("input[name=code]", pyotp.TOTP(secret).now())
     page.click("button:has-text('Enable')")
     assert "is enabled" in page.locator("h1").inner_text()
+    secrets["recovery code"] = page.locator("main pre, main li code").first.inner_text().split()[0]
     yield page
     context.close()
 
@@ -158,14 +159,29 @@ def test_documentation_on_a_separate_host_is_sandboxed_and_keeps_preferences(
     """It is sandboxed there too, because all packages share that host."""
     hub = Filled(node, node.create_key("mara", "api", name="docs"), "")
     node.create_organization("acme", "mara")
-    node.must_publish(tarball("ledger", "1.0.0", {"README.md": b"# Ledger"}), hub.mara, "acme")
-    hub.publish_docs("ledger", "1.0.0", ex_doc("ledger", "1.0.0"), "acme")
+    real_docs.publish(hub, "ledger", "acme")
     page.goto("/repos/acme/docs/ledger/")
-    expect(page.locator("#out")).to_contain_text("imported")
+    real_docs.expect_page(page, "Ledger")
     assert page.url.startswith(f"http://localhost:{node.port}/repos/acme/ledger/~")
-    assert page.evaluate("[origin, localStorage.theme]") == ["null", "night"]
+    assert page.evaluate("origin") == "null"
+    real_docs.choose_dark_theme(page)
     page.reload()
-    expect(page.locator("#out")).to_contain_text('"before":"night"')
+    real_docs.expect_dark_theme(page)
+
+
+def test_an_anchor_survives_a_sign_in_with_a_second_factor(
+    node: RunningNode, page: Page, chromium: Browser, secrets: dict[str, str]
+) -> None:
+    with chromium.new_context(base_url=node.url) as context:
+        context.set_default_timeout(PATIENCE_MS)
+        tab = context.new_page()
+        tab.goto("/dashboard/keys#valid?/1")
+        tab.fill("main input[name=username]", "mara")
+        tab.fill("main input[name=password]", PASSWORD)
+        tab.click("main form button")
+        tab.fill("input[name=code]", secrets["recovery code"])
+        tab.click("main form button")
+        expect(tab).to_have_url(f"{node.url}/dashboard/keys#valid?/1")
 
 
 def test_signing_out_by_the_menu_ends_the_session(page: Page) -> None:

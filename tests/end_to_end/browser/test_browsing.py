@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 from playwright.sync_api import Page, expect
 
 from tests.end_to_end.browser.conftest import Window, decoded, sign_in
 from tests.end_to_end.browser.content import Filled
 from tests.support.packages import tarball
-from tests.support.polling import until
 
 
 def test_a_package_is_found_while_typing_and_opened_by_keyboard(page: Page) -> None:
@@ -23,18 +20,6 @@ def test_a_package_is_found_while_typing_and_opened_by_keyboard(page: Page) -> N
     page.keyboard.press("Enter")
     page.wait_for_url("**/packages/lantern")
     expect(page.locator("h1")).to_have_text("lantern")
-
-
-def test_documentation_is_found_while_typing(page: Page) -> None:
-    page.goto("/")
-    expect(page.locator("h1")).to_be_visible()
-    until(
-        lambda: "Lantern.kindle/2" in page.request.get("/search.json?q=kindle").text(),
-        "the documentation is indexed",
-    )
-    page.fill("#search", "kindle")
-    page.locator("#hits [role=option]", has_text="Lantern.kindle/2").click()
-    page.wait_for_url(re.compile("/docs/lantern/1.1.0/Lantern.html"))
 
 
 def test_a_publish_is_shown_live(page: Page, hub: Filled) -> None:
@@ -86,54 +71,6 @@ def test_a_malicious_readme_cannot_inject_scripts_or_styles(page: Page) -> None:
     assert (
         page.evaluate("getComputedStyle(document.querySelector('article p')).position") == "static"
     )
-
-
-def test_documentation_scripts_and_storage_work_in_the_sandbox(page: Page) -> None:
-    page.goto("/docs/lantern/")
-    expect(page.locator("#out")).to_contain_text("imported")
-    first = {
-        "before": None,
-        "theme": "night",
-        "kept": "opened,theme",
-        "versions": ["v1.1.0", "v1.0.0"],
-        "items": 2,
-        "part": "imported",
-        "colour": "rgb(1, 2, 3)",
-    }
-    assert decoded(page.inner_text("#out")) == first
-    page.click("text=Lantern >> nth=-1")
-    page.wait_for_url("**/docs/lantern/Lantern.html")
-    page.select_option("select", label="v1.0.0")
-    page.wait_for_url("**/docs/lantern/1.0.0/Lantern.html")
-    expect(page.locator("#out")).to_contain_text("imported")
-    assert decoded(page.inner_text("#out")) == first | {"before": "night"}
-    page.goto("/docs/evil/")
-    assert "night" not in page.evaluate("window.name + JSON.stringify(localStorage)")
-
-
-def test_documentation_starts_in_the_theme_of_the_hub(page: Page) -> None:
-    page.goto("/")
-    page.click(".theme >> text=Dark")
-    page.goto("/docs/lantern/Lantern.html")
-    assert '"theme":"dark"' in page.evaluate("localStorage['ex_doc:settings']")
-
-
-def test_private_documentation_works_with_all_its_assets(mara_page: Page, window: Window) -> None:
-    mara_page.goto("/repos/acme/docs/ledger/")
-    expect(mara_page.locator("#out")).to_contain_text("imported")
-    assert "night" in mara_page.inner_text("#out")
-    mara_page.click("a")
-    expect(mara_page.locator("h1")).to_have_text("Ledger v1.1.0")
-    mara_page.wait_for_url("**/Ledger.html")
-    mara_page.select_option("select", label="v1.0.0")
-    mara_page.wait_for_url("**/ledger/1.0.0/**/Ledger.html")
-    expect(mara_page.locator("h1")).to_have_text("Ledger v1.0.0")
-    stranger = window()
-    stranger.goto("/repos/acme/docs/ledger/")
-    expect(stranger.locator("h1")).to_have_text("Sign in")
-    sign_in(stranger, "eve")
-    stranger.goto("/repos/acme/docs/ledger/")
-    expect(stranger.locator("h1")).to_have_text("No such documentation")
 
 
 def test_malicious_documentation_cannot_access_the_session_or_hub_pages(mara_page: Page) -> None:

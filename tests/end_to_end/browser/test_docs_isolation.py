@@ -9,8 +9,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from playwright.sync_api import expect
 
+from tests.end_to_end.browser import real_docs
 from tests.end_to_end.browser.conftest import PATIENCE_MS, sign_in
-from tests.end_to_end.browser.content import Filled, ex_doc
+from tests.end_to_end.browser.content import Filled
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import tarball
 
@@ -27,13 +28,21 @@ const attempt = (read) => Promise.resolve().then(read).then(Boolean, () => false
 window.seen = {
   frame: await attempt(async () => (await load("iframe", docs)).contentDocument.title),
   versions: await attempt(async () => await load("script", docs + "docs_config.js") && versionNodes),
-  search: await attempt(async () => await load("script", docs + "dist/search_data-AABBCCDD.js")),
+  search: await attempt(async () => await load("script", docs + "%s")),
   fetch: await attempt(() => fetch(docs, { credentials: "include", headers: { Accept: "text/html" } })),
+  offers: await attempt(() => fetch(docs + "9.9.9/", { credentials: "include" })),
+  image: await attempt(() => load("img", hub + "/packages/acme/ledger/1.1.0/raw/guides/logo.svg")),
   badge: await attempt(() => load("img", hub + "/packages/acme/ledger/badge.svg")),
   publicBadge: await attempt(() => load("img", hub + "/packages/widget/badge.svg")),
 };
 </script>"""
+LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'
 FRAMESET = b'<frameset cols="*"><frame name="main" src="Ledger.html"></frameset>'
+
+
+def probe(hub_url):
+    (index,) = (path for path in real_docs.of_package("ledger", "1.1.0") if "search_data" in path)
+    return (PROBE % (hub_url, index)).encode()
 
 
 @pytest.fixture(
@@ -52,12 +61,9 @@ def site(request, tmp_path_factory):
         node.create_user("mara")
         node.create_organization("acme", "mara")
         hub = Filled(node, node.create_key("mara", "api"), "")
-        for version in ("1.0.0", "1.1.0"):
-            node.must_publish(tarball("ledger", version, {"a": b"a"}), hub.mara, "acme")
-            pages = ex_doc("ledger", version) | {"frames.html": FRAMESET}
-            hub.publish_docs("ledger", version, pages, "acme")
+        real_docs.publish(hub, "ledger", "acme", {"frames.html": FRAMESET, "logo.svg": LOGO})
         node.must_publish(tarball("widget", "1.0.0", {"a": b"a"}), hub.mara)
-        hub.publish_docs("widget", "1.0.0", {"index.html": (PROBE % url).encode()})
+        hub.publish_docs("widget", "1.0.0", {"index.html": probe(url)})
         yield url
     finally:
         node.stop()
@@ -82,7 +88,7 @@ def sibling(site):
             self.send_response(200)
             self.send_header("Content-Type", "text/html")
             self.end_headers()
-            self.wfile.write((PROBE % site).encode())
+            self.wfile.write(probe(site))
 
         def log_message(self, *_):
             pass
@@ -96,6 +102,7 @@ def sibling(site):
 
 
 def test_other_pages_read_nothing_private(member, sibling):
+    assert member.goto("/packages/acme/ledger/1.1.0/raw/guides/logo.svg").status == 200
     for url in ("/docs/widget/", sibling):
         member.goto(url)
         seen = member.wait_for_function("() => window.seen").json_value()
@@ -105,34 +112,61 @@ def test_other_pages_read_nothing_private(member, sibling):
 
 def test_links_search_and_the_version_menu_work(member):
     member.goto(f"{PRIVATE}Ledger.html?q=kindle#kindle/2")
-    expect(member.locator("#out")).to_contain_text('"items":2')
+    real_docs.expect_page(member, "Ledger")
     assert member.url.endswith("/Ledger.html?q=kindle#kindle/2")
-    member.select_option("select", label="v1.0.0")
-    member.wait_for_url("**/ledger/1.0.0/**/Ledger.html")
-    expect(member.locator("h1")).to_have_text("Ledger v1.0.0")
+    real_docs.select_version(member, "1.0.0")
+    real_docs.expect_page(member, "Ledger", "1.0.0")
+    assert member.url.endswith("/Ledger.html#kindle/2")
+    real_docs.search(member, "flame")
+    expect(member.locator("#search .result")).to_contain_text("Ledger.kindle/2")
+
+
+def test_no_link_or_request_gives_the_token_to_another_site(member):
+    blocked = real_docs.block_livebook(member)
+    member.goto(PRIVATE)
+    real_docs.expect_page(member, "Ledger")
+    member.evaluate("window.isFirstLoad = true")
+    member.get_by_role("link", name="guided tour").click()
+    real_docs.expect_page(member, "Tour")
+    assert member.evaluate("window.isFirstLoad")
+    # ExDoc builds the badge's link after a navigation, a change of its settings, and a full load.
+    for step in (lambda: None, lambda: real_docs.choose_dark_theme(member), member.reload):
+        step()
+        with member.expect_download() as download:
+            member.get_by_role("link", name="Download notebook").click()
+        assert download.value.suggested_filename == "tour.livemd"
+        assert download.value.path().read_text() == real_docs.NOTEBOOK
+        links = "[...document.links].filter((a) => a.host != location.host).map((a) => a.href)"
+        sent = [*member.evaluate(links), *(f"{each.url} {each.headers}" for each in blocked)]
+        secret = member.url.split("/")[-2].rpartition(".")[2]
+        assert not [each for each in sent if secret in each]
 
 
 def test_signing_in_returns_to_the_documentation(chromium, site):
     with chromium.new_context(base_url=site) as context:
         page = context.new_page()
-        page.goto(f"{PRIVATE}Ledger.html", timeout=PATIENCE_MS)
+        page.goto(f"{PRIVATE}Ledger.html#kindle/2", timeout=PATIENCE_MS)
         page.fill("input[name=username]", "mara")
         page.fill("input[name=password]", PASSWORD)
         page.click("main button", no_wait_after=True)
-        expect(page.locator("h1")).to_have_text("Ledger v1.1.0")
+        real_docs.expect_page(page, "Ledger")
+        assert page.url.endswith("/Ledger.html#kindle/2")
 
 
 def test_the_frames_of_edoc_work(member):
     member.goto(f"{PRIVATE}frames.html")
-    expect(member.frame_locator("frame").locator("h1")).to_have_text("Ledger v1.1.0")
+    expect(member.frame_locator("frame").locator("h1").first).to_contain_text("ledger v1.1.0")
 
 
 def test_the_tab_name_holds_preferences_but_no_content(member):
     member.goto(PRIVATE)
-    expect(member.locator("#out")).to_contain_text("imported")
+    real_docs.expect_page(member, "Ledger")
+    real_docs.choose_dark_theme(member)
+    real_docs.search(member, "flame")
+    expect(member.locator("#search .result")).to_contain_text("Ledger.kindle/2")
     member.evaluate("sessionStorage.setItem('idx', 'kindle '.repeat(100))")
     assert "kindle" in member.evaluate("sessionStorage.idx")
     name = member.evaluate("window.name")
-    assert "night" in name
+    assert "dark" in name
     assert "kindle" not in name
     assert "ledger" not in name

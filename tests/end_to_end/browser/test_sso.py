@@ -72,7 +72,7 @@ def test_an_sso_group_grants_and_revokes_organization_membership(
     first.command("sso", "map", "developers", "acme:write")
     acme.put_into("mara", "developers")
 
-    page.goto(f"{first.url}/login?return=/orgs")
+    page.goto(f"{first.url}/login?return=/orgs#main")
     _sign_in_there(page, "mara")
     # There is an account of this name: its owner shows the password once, and links the two.
     page.wait_for_url(f"{first.url}/login/sso/account")
@@ -82,7 +82,7 @@ def test_an_sso_group_grants_and_revokes_organization_membership(
     page.click("main form button")
     page.wait_for_url(f"{first.url}/login/sso/link")
     page.click("main form button")
-    page.wait_for_url(f"{first.url}/orgs")
+    page.wait_for_url(f"{first.url}/orgs#main")
     expect(page.locator("main a[href='/orgs/acme']").first).to_be_visible()
 
     acme.put_into("mara")

@@ -18,7 +18,9 @@ MARKER = re.compile(rb"zz(?:hosted|member|writer|nobody)[a-z]+")
 COMPRESSED = re.compile(rb"\x1f\x8b\x08|\x78[\x01\x5e\x9c\xda]")
 VERSION = "1.2.0"
 LOCK = mix_lock({"pub": VERSION, "acme/sec": VERSION, "plug": "1.0.0"})
-OF_PACKAGES = "description link readme changelog source docs index retirement advisory name"
+OF_PACKAGES = (
+    "description link readme changelog source docs image notebook index retirement advisory name"
+)
 WEBHOOK_PATH = "zznobodywebhook"
 """A webhook's path can be a secret, so not even its creator sees it again."""
 PLANTED = {
@@ -72,6 +74,8 @@ async def _plant_package(world, repository, name, mark):
     item = {"type": "module", "title": "Quokka", "doc": f"quokka {mark}index", "ref": "index.html"}
     pages = {
         "index.html": f"<h1>{mark}docs</h1>".encode(),
+        "images/flow.svg": f"<svg>{mark}image</svg>".encode(),
+        "tour.livemd": f"# {mark}notebook".encode(),
         "dist/search_data-1A2B3C4D.js": f"searchData={json.dumps({'items': [item]})}".encode(),
     }
     await _succeed(world.boss("POST", f"{release}/docs", data=docs_archive(pages)))

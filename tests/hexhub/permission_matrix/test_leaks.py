@@ -44,6 +44,7 @@ from tests.hexhub.permission_matrix.routes import API_AGAIN, no_one
 from tests.hexhub.permission_matrix.steps import accounts, hub, organizations, packages
 from tests.ports import free_port
 from tests.support import provider
+from tests.support.elixir_docs import add_elixir
 from tests.support.source_registry import PEM, Registry
 
 pytestmark = [pytest.mark.release, pytest.mark.asyncio(loop_scope="module")]
@@ -63,18 +64,31 @@ TOOL_CALLS = {
         {"query": "quokka"},
         *({"query": "quokka", "package": name} for name in HOSTED),
     ],
-    "read_docs": [{"package": name} for name in (*HOSTED, "plug")],
+    "read_docs": [{"package": name} for name in (*HOSTED, "plug", "elixir")],
     "explain": [{"package": name, "version": VERSION} for name in HOSTED],
     "changes": [{"package": name, "from": "1.0.0", "to": VERSION} for name in HOSTED],
     "check_lock": [{"lock": LOCK.decode()}],
 }
 VENDOR_FILE = f"tarballs/paid-{VERSION}.tar"
 RANGE = f"1.0.0..{VERSION}"
-SUBPAGES = [*(f"?show={tab}" for tab in TABS), "/files/lib/a.ex", "/raw/lib/a.ex", "/provenance"]
+SUBPAGES = [
+    *(f"?show={tab}" for tab in TABS),
+    "/files/lib/a.ex",
+    "/raw/lib/a.ex",
+    "/raw/guides/images/flow.svg",
+    "/provenance",
+]
 URLS = {
     "/packages/{name}/{rest*}": [
         *(f"/packages/{name}/{VERSION}{page}" for name in HOSTED for page in SUBPAGES),
         "/packages/plug/1.0.0?show=dependants",
+    ],
+    "/docs/{name}/{rest*}": [
+        *(f"/docs/pub/{VERSION}/{file}" for file in ("index.html", "tour.livemd")),
+        *("/docs/elixir/index.html", "/docs/plug/docs_config.js"),
+    ],
+    "/repos/{repository}/docs/{name}/{rest*}": [
+        f"/repos/acme/docs/sec/{VERSION}/{file}" for file in ("index.html", "tour.livemd")
     ],
     "/packages": ["/packages", "/packages?search=quokka", "/packages?search=depends:plug"],
     "/api/packages": ["/api/packages", "/api/packages?search=quokka"],
@@ -132,6 +146,7 @@ async def world(tmp_path_factory):
 async def planted(folder, **settings):
     upstream, vendor = Registry("hexpm"), Registry("vendor")
     upstream.add(package("plug"), docs=docs())
+    add_elixir(upstream, "1.18.4")
     for name in ("paid", "sec"):
         vendor.add(package(name, VERSION, "zzmembervendor"), docs=docs("zzmembervendor"))
     for path in KEY_LISTS:

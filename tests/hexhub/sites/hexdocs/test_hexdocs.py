@@ -129,6 +129,20 @@ async def test_hashed_assets_are_immutable_and_pages_are_cached_briefly(ecto: Pe
     assert page.headers["Link"].endswith('/docs/ecto/>; rel="canonical"')
 
 
+async def test_a_base_32_hash_is_immutable_only_in_dist(mara: Person) -> None:
+    files = {"dist/html-GI4TVDKJ.js": True, "assets/my-SETTINGS.js": False}
+    await publish(mara, "ecto", "1.0.0", **dict.fromkeys(files, b"0"))
+    for name, is_hashed in files.items():
+        response = await mara.get(f"/docs/ecto/{name}")
+        assert ("immutable" in response.headers["Cache-Control"]) == is_hashed
+
+
+async def test_an_unchecked_token_serves_no_public_file(hub: TestHub, ecto: Person) -> None:
+    for base in ("/docs/ecto", "/repos/hexpm/docs/ecto"):
+        response = await ecto.get(f"{base}/~guess/style.css")
+        assert response.headers["Location"] == f"{hub.hub.url}/docs/ecto/style.css"
+
+
 async def test_a_date_in_a_file_name_is_not_a_content_hash(mara: Person) -> None:
     files = {"notes-20260101.html": b"<p>notes", "diagram-20260101.png": b"png"}
     await publish(mara, "ecto", "1.0.0", **files)

@@ -35,6 +35,7 @@ REWRITTEN = {
     "https://acme.hexorgs.pm/my_core/A.html": "/repos/acme/docs/my_core/A.html",
     "https://acme.hexdocs.pm/my_core/A.html": "/repos/acme/docs/my_core/A.html",
     "https://hexdocs.pm/other_app/A.html": "/repos/acme/docs/renamed/A.html",
+    "https://hexdocs.pm/?packages=ledger%3A1.0.0&q=": "/search?packages=ledger%3A1.0.0&q=",
     "https://hexdocs.pm/forked/A.html": "/docs/forked/A.html",
 }
 UNCHANGED = (
@@ -62,6 +63,7 @@ async def _release(user, repository, name, page=None, **metadata):
     [
         ("index.html", '<a href="{}">'),
         ("index.html", "<a href='{}'>"),
+        ("index.html", '<button data-engine-url="{}">'),
         ("page.md", "[a]({})"),
         ("page.md", "<{}>"),
     ],
