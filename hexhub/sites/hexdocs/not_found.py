@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.sites.hexdocs import access_tokens
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.content import upstream_docs
-from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
@@ -114,7 +114,7 @@ def _describe(
 
 def _package_links(call: Call, place: DocsTarget, path: str, found: _Package) -> Markup:
     link = Markup('<a href="{}">{}</a> · ')
-    if found.is_mirrored and upstream_docs.is_elixir(place.name):
+    if found.is_mirrored and upstream_targets.is_elixir(place.name):
         inside = "/".join(filter(None, (place.name, place.version, path)))
         # A mistyped URL can have a token elsewhere in its path.
         inside = quote_path(inside.partition(docs_urls.TOKEN_MARK)[0])

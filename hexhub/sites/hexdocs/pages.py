@@ -19,7 +19,7 @@ from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navig
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.content import docs_markdown, upstream_docs
-from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 ALLOW = Access("who may read the documentation")
@@ -84,7 +84,7 @@ async def show(call: Call) -> StreamResponse:
     try:
         release, releases = await _release(call, viewer, place)
     except NotFound:
-        upstream_docs.limit_caching(call)
+        upstream_targets.limit_caching(call)
         release, releases = await upstream_docs.find(call, place)
         if path == "docs_config.js":
             releases = await upstream_docs.documented_releases(call, place) or [release]

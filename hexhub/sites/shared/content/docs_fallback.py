@@ -10,6 +10,7 @@ from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared.catalog.visibility import VisiblePackage
 from hexhub.sites.shared.content import upstream_docs
+from hexhub.sites.shared.urls import upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
 
@@ -23,7 +24,7 @@ async def find(
     """Return the file that ExDoc generated from a source path, if the release's docs have it."""
     checksum = release.docs_checksum
     if not package.ours:
-        if not upstream_docs.may_read(call, call.viewer):
+        if not upstream_targets.may_read(call, call.viewer):
             return None
         place = DocsTarget(PUBLIC, release.package, release.version)
         try:

@@ -26,8 +26,7 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.sites.shared.content import upstream_docs
-from hexhub.sites.shared.urls import docs_urls, hexpm_urls
+from hexhub.sites.shared.urls import docs_urls, hexpm_urls, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.sites.shared.urls.hexpm_urls import Link
 
@@ -104,18 +103,18 @@ class LinkResolver:
         is_public = link.is_public and (requirement is None or requirement.repository == PUBLIC)
         if call.hub.mirror is None or not is_public:
             return None
-        upstream_docs.limit_caching(call)
+        upstream_targets.limit_caching(call)
         place = DocsTarget(PUBLIC, requirement.package if requirement else link.name, None)
         if link.kind != "docs":
             # Another package's files need its tarball, which a rule or a missing sign-in can block.
             has_page = link.kind == "package" or place.name == self._release.package
-            is_served = has_page and await upstream_docs.has_package(call, place.name)
+            is_served = has_page and await upstream_targets.has_package(call, place.name)
             return self._url(place, link) if is_served else None
-        if link.has_version_alias or not upstream_docs.may_read(call, self._viewer):
+        if link.has_version_alias or not upstream_targets.may_read(call, self._viewer):
             return None
         place = DocsTarget(PUBLIC, place.name, link.version)
         if place not in self._mirrored:
-            self._mirrored[place] = await upstream_docs.link_target(call, place)
+            self._mirrored[place] = await upstream_targets.link_target(call, place)
         if (served := self._mirrored[place]) is None:
             return None
         return self._url(place, link if served == place else link.without_version())

@@ -14,8 +14,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
-from hexhub.sites.shared.content import attestations, upstream_docs
-from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.content import attestations
+from hexhub.sites.shared.urls import package_paths, upstream_targets
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import (
     blocked_dependencies,
@@ -134,7 +134,7 @@ def _docs_link(call: Call, found: visibility.VisiblePackage, release: Release) -
     """Return the path of the release's documentation, or else of the package's latest."""
     versions = {each.version for each in found.listed.with_docs.all}
     if not found.ours:
-        versions = upstream_docs.servable_versions(call, release.package, versions)
+        versions = upstream_targets.servable_versions(call, release.package, versions)
     if not versions:
         return None
     version = release.version if release.version in versions else None
