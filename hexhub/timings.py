@@ -59,6 +59,10 @@ class Timings:
     lock_check_s: float = 40.0
     """The time for all upstream requests of one check; below a load balancer's usual timeout."""
 
+    # Search
+    search_wait_s: float = 2.0
+    """How long a search waits for pending documentation, or for cached packages' metadata."""
+
     # Other services
     webhook_s: float = 10.0
     s3_connect_s: float = 3.0

@@ -9,7 +9,15 @@ from __future__ import annotations
 
 from hexhub.search.catalogue import PackageCatalog, PackageSummary, PublishedRelease
 from hexhub.search.docs import DocsSearch
-from hexhub.search.index import Hit
+from hexhub.search.fulltext.index import Hit, Results
 from hexhub.search.query import Query
 
-__all__ = ["DocsSearch", "Hit", "PackageCatalog", "PackageSummary", "PublishedRelease", "Query"]
+__all__ = [
+    "DocsSearch",
+    "Hit",
+    "PackageCatalog",
+    "PackageSummary",
+    "PublishedRelease",
+    "Query",
+    "Results",
+]

@@ -26,6 +26,7 @@ from hexhub.domain.accounts import users
 from hexhub.domain.catalog import packages
 from hexhub.schema import PUBLIC, Downloads, Package, Release
 from hexhub.search import query as query_syntax
+from hexhub.search.names import NameQuery
 from hexhub.search.orders import Order, Recent, sort_key
 from hexhub.search.query import Query
 from hexhub.search.words import InvertedIndex, TextIndex
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 SORTS = ("name", "recent_downloads", "total_downloads", "inserted_at", "updated_at")
 PUBLISHED_MAX = 5
 
-LISTED = 3
+LISTED = 4
 """Increment when the computation of catalog entries changes, to invalidate saved ones."""
 
 EVERYTHING = Query()
@@ -224,9 +225,8 @@ class PackageCatalog:
                 }
             found = [each for each in found if each.key in owned]
         if order == "relevance":
-            words = query.text.split()
-            joined = "_".join(words)
-            found.sort(key=lambda each: _rank(each, joined, words))
+            rank = NameQuery(query.text).rank
+            found.sort(key=lambda each: (rank(each.name), -each.recent_downloads, len(each.name)))
         return found
 
     def _in_order(self, sort: str) -> list[PackageSummary]:
@@ -338,10 +338,7 @@ def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary
         required = _required(query.depends)
         listed = [each for each in listed if required in each.requires]
     if query.license is not None:
-        begin = query.license.lower()
-        listed = [
-            each for each in listed if any(one.lower().startswith(begin) for one in each.licenses)
-        ]
+        listed = [each for each in listed if query_syntax.has_license(each.licenses, query.license)]
     if query.repository is not None:
         listed = [each for each in listed if each.repository == query.repository]
     for wanted in query.extra:
@@ -353,12 +350,3 @@ def _required(depends: str) -> str:
     """Normalize `package` or `repository:package` to `repository/package`."""
     repository, _, name = depends.rpartition(":")
     return f"{repository or PUBLIC}/{name}"
-
-
-def _rank(each: PackageSummary, text: str, words: list[str]) -> tuple[int, int, int]:
-    """Rank by name match (exact, prefix, substring, all words, none), then by popularity."""
-    name = each.name.lower()
-    order = 0 if name == text else 1 if name.startswith(text) else 2 if text in name else 4
-    if order == 4 and all(word in name for word in words):
-        order = 3
-    return order, -each.recent_downloads, len(name)

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+import sqlite3
+from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
@@ -36,7 +37,9 @@ from hexhub.schema import (
     ReservedName,
 )
 from hexhub.search import sources
-from hexhub.search.index import Hit, Index
+from hexhub.search.fetch_queue import FetchQueue
+from hexhub.search.fulltext import entries
+from hexhub.search.fulltext.index import Index, IndexedPackage, Results
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.unpacked import PackCache
 
@@ -46,21 +49,19 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 POLL_EVERY_S = 600.0
-LOOKUP_MAX = 200
-"""Packages compared with the index at a time."""
+BATCH_MAX = 200
+"""Packages compared with the index before other tasks run."""
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
 """Index size at which upstream documentation is no longer added."""
 WAITING_MAX = 8
-"""Limit on queued searches. Further searches return no results."""
+"""Limit on queued searches. Further searches return an empty, incomplete result."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """An archive to index, with its package and version."""
+    """An archive to index, with its version."""
 
-    repository: str
-    package: str
     version: str
     checksum: bytes
     ours: bool = True
@@ -89,8 +90,12 @@ class DocsSearch:
         self._stale: set[tuple[str, str]] = set()
         self._failed: set[Name] = set()
         """Packages to retry in the next run."""
-        self._indexed: set[Name] = set()
-        """Superset of the indexed packages, to avoid SQLite lookups for all others."""
+        self._indexed: dict[Name, IndexedPackage] = {}
+        self._skipped: dict[Name, bytes] = {}
+        """The checksums of archives that are invalid, or that the index had no room for."""
+        self._is_building = True
+        """Whether the index has yet to be compared with every package."""
+        self.fetches = FetchQueue()
         self._all = True
         self._has_removals = True
         """Whether the index files may contain text of a removed release."""
@@ -102,7 +107,7 @@ class DocsSearch:
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
-            self._all = self._has_removals = True
+            self._all = self._is_building = self._has_removals = True
         else:
             changed = self._named(change.keys)
             if any(record is Removed for record, _ in change.keys):
@@ -136,27 +141,39 @@ class DocsSearch:
         with self._store.view() as view:
             return {(PUBLIC, name) for name in cached_files.packages_with_docs(view)}
 
+    @property
+    def indexed(self) -> Mapping[Name, IndexedPackage]:
+        """The searchable packages."""
+        return self._indexed
+
+    @property
+    def failed(self) -> Set[Name]:
+        """The packages whose last update failed, and will be retried."""
+        return self._failed
+
+    async def can_index(self, name: Name) -> bool | None:
+        """Whether a package's stored documentation can be indexed; None if there is none."""
+        source = await self._newest(*name)
+        return None if source is None else self._skipped.get(name) != source.checksum
+
     async def find(
-        self,
-        text: str,
-        repositories: Sequence[str],
-        *,
-        package: str | None = None,
-        limit: int = 20,
-        offset: int = 0,
-    ) -> list[Hit]:
-        """Search the documentation of these repositories, best matches first."""
+        self, text: str, names: Collection[Name], *, limit: int = 20, offset: int = 0
+    ) -> Results:
+        """Search the documentation of these packages, best matches first."""
         if self._waiting >= WAITING_MAX:
-            return []
+            return Results(is_complete=False)
+        is_complete = not self._is_building
         self._waiting += 1
         try:
-            return await self._run(
-                lambda index: index.find(
-                    text[:200], repositories, package, min(limit, LIMIT_MAX), offset
-                )
+            found = await self._run(
+                lambda index: index.find(text[:200], names, min(limit, LIMIT_MAX), offset)
             )
+        except sqlite3.DatabaseError as error:
+            structlog.get_logger().warning("docs search failed", error=str(error))
+            return Results(is_complete=False)
         finally:
             self._waiting -= 1
+        return replace(found, is_complete=is_complete)
 
     async def wait_until_indexed(self) -> None:
         """Wait until all earlier changes are indexed."""
@@ -164,7 +181,13 @@ class DocsSearch:
 
     def task(self) -> Task:
         """Return the task that indexes documentation after each change."""
-        return Task("docs_index", self._index_changes, POLL_EVERY_S, wake=self._wake)
+        return Task(
+            "docs_index",
+            self._index_changes,
+            POLL_EVERY_S,
+            wake=self._wake,
+            resources=lambda: contextlib.aclosing(self.fetches),
+        )
 
     async def _index_changes(self) -> None:
         try:
@@ -178,15 +201,18 @@ class DocsSearch:
             await self._mark_all_stale()
         self._stale |= self._failed
         with Batch() as batch:
-            while changed := tuple(islice(self._stale, LOOKUP_MAX)):
-                known = await self._known(changed)
+            while changed := tuple(islice(self._stale, BATCH_MAX)):
                 for name in changed:
                     self._stale.discard(name)
-                    self._failed.add(name)
                     with batch.item("/".join(name)):
-                        await self._update(name, known.get(name))
+                        try:
+                            await self._update(name)
+                        except BaseException:
+                            self._failed.add(name)
+                            raise
                         self._failed.discard(name)
                 await asyncio.sleep(0)  # a batch without changes may never suspend
+            self._is_building = self._all
             if self._has_removals:
                 await self._erase_removed()
 
@@ -203,38 +229,36 @@ class DocsSearch:
             raise
 
     async def _mark_all_stale(self) -> None:
-        self._indexed = set(await self._run(lambda index: index.sources()))
+        self._indexed = await self._run(Index.packages)
         self._all = False  # before the scan, because a snapshot may arrive during it
         try:
-            self._stale |= self._indexed | self._cached_packages()
+            self._stale |= self._indexed.keys() | self._cached_packages()
             async for rows in table_scans.rows(self._store, Release):
                 self._stale |= {(row.repository, row.package) for row in rows if row.has_docs}
         except BaseException:
             self._all = True
             raise
 
-    async def _known(self, names: Iterable[Name]) -> dict[Name, str]:
-        """Return the checksum of the indexed archive for each of these packages that has one."""
-        indexed_names = [name for name in names if name in self._indexed]
-        return (
-            await self._run(lambda index: index.sources_of(indexed_names)) if indexed_names else {}
-        )
-
-    async def _update(self, name: Name, indexed_checksum: str | None) -> None:
+    async def _update(self, name: Name) -> None:
         """Reindex a package if its newest archive is not the indexed one."""
-        found = await self._newest(*name)
-        if found is None:
-            if indexed_checksum is not None:
-                await self._run(lambda index: index.remove(*name))
-        elif indexed_checksum != found.checksum.hex():
-            self._indexed.add(name)
-            await self._put(found)
+        found, known = await self._newest(*name), self._indexed.get(name)
+        self._skipped.pop(name, None)
+        if found is not None:
+            if known and (known.version, known.checksum) == (found.version, found.checksum.hex()):
+                return
+            if (problem := await self._put(name, found)) is None:
+                return
+            self._skipped[name] = found.checksum
+            structlog.get_logger().warning("docs not indexed", package=name[1], error=problem)
+        if known is not None:
+            await self._run(lambda index: index.remove(name))
+            del self._indexed[name]
 
     async def _newest(self, repository: str, package: str) -> _Source | None:
         """The documentation to index for a package: the one published here, else the newest cached one."""
         release = (await self._releases.get(repository, package)).with_docs.latest
         if release is not None and release.docs_checksum is not None:
-            return _Source(repository, package, release.version, release.docs_checksum)
+            return _Source(release.version, release.docs_checksum)
         with self._store.view() as view:
             if (
                 not self._upstream
@@ -246,29 +270,24 @@ class DocsSearch:
         if newest is None:
             return None
         version, row = newest
-        return _Source(repository, package, version, row.checksum, ours=False)
+        return _Source(version, row.checksum, ours=False)
 
-    async def _put(self, source: _Source) -> None:
+    async def _put(self, name: Name, source: _Source) -> str | None:
+        """Index an archive, or return a problem that retrying cannot solve."""
+        is_optional = not source.ours and name not in self._indexed
+        if is_optional and sum(each.size for each in self._indexed.values()) >= KEPT_ITEMS_MAX:
+            return "the index is full"
         try:
             with bulk_reads():
                 pack = await self._unpacked.get("docs", source.checksum)
-        except NotFound as error:  # an invalid archive; retrying cannot help
-            structlog.get_logger().warning(
-                "docs not indexed", package=source.package, error=str(error)
-            )
-            return
-
-        def put(index: Index) -> None:
-            if not source.ours and index.size() >= KEPT_ITEMS_MAX:
-                structlog.get_logger().warning(
-                    "docs not indexed", package=source.package, error="the index is full"
-                )
-                return
-            found = sources.extract_items(pack)
-            checksum = source.checksum.hex()
-            index.put(source.repository, source.package, source.version, checksum, found)
-
-        await self._run(put)
+        except NotFound as error:
+            return str(error)
+        # Not on the index's thread, where searches would wait for it.
+        docs = await asyncio.to_thread(entries.analyze, name[1], sources.extract_items(pack))
+        self._indexed[name] = await self._run(
+            lambda index: index.put(name, source.version, source.checksum.hex(), docs)
+        )
+        return None
 
     async def _run(self, work: Callable[[Index], T]) -> T:
         def call() -> T:

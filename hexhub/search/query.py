@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
+
+from hexhub.search.text import split_words, stem
 
 TOKEN = re.compile(r'([^\s:"]+):(?:"([^"]*)"?|(\S*))|(\S+)')
 FILTERS = (
@@ -20,8 +22,6 @@ FILTERS = (
     "repository",
 )
 LENGTH_MAX = 500
-ANYWHERE_MIN = 3
-"""Texts of at least this length match any part of a name, shorter ones only a whole name."""
 STOP_WORDS = frozenset(
     [
         "a",
@@ -153,22 +153,13 @@ def pattern_matches(repository: str, name: str, pattern: str) -> bool:
 
 def stems(text: str) -> frozenset[str]:
     """Return the stemmed words of a text, without stop words."""
-    words = "".join(char if char.isalnum() else " " for char in text.lower()).split()
-    return frozenset(_stem(word) for word in words if word not in STOP_WORDS)
+    # Queries are lowercase, so `GraphQL` must remain one word.
+    return frozenset(stem(word) for word in split_words(text.lower()) if word not in STOP_WORDS)
 
 
-def _stem(word: str) -> str:
-    """A simple stemmer for English, so that singular and plural, and the forms of a verb, match."""
-    if word.endswith("ies"):
-        word = word[:-3] + "y"
-    elif word.endswith(("sses", "xes", "zes", "ches", "shes")):
-        word = word[:-2]
-    elif word.endswith("s") and not word.endswith(("ss", "us", "is")):
-        word = word[:-1]
-    for ending in ("ing", "ed", "e", "y"):
-        if word.endswith(ending) and len(word) - len(ending) >= 3:
-            return word[: -len(ending)]
-    return word
+def has_license(licenses: Iterable[str], prefix: str) -> bool:
+    """Whether any of the licenses begins with a text, in any letter case."""
+    return any(each.lower().startswith(prefix.lower()) for each in licenses)
 
 
 def contains(extra: Mapping[str, Any], wanted: tuple[str, ...]) -> bool:

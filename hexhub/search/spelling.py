@@ -1,4 +1,4 @@
-"""Spelling suggestions for package names."""
+"""Spelling suggestions for package names and the words of documentation."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import difflib
 from collections.abc import Iterable
 
 LIKENESS = 0.75
+TYPO_LIKENESS = 0.8
 LENGTHS_APART = 2
 LENGTH_MIN = 4
 FOUND_MAX = 5
@@ -29,3 +30,19 @@ def suggest_names(typed: str, names: Iterable[str]) -> list[str]:
         and name != wanted
     }
     return difflib.get_close_matches(wanted, near, FOUND_MAX, LIKENESS)
+
+
+def correct_word(typed: str, words: Iterable[str]) -> str | None:
+    """Return the word that was probably meant. Stricter than a suggestion, since it is applied."""
+    letters = set(typed)
+    near = (
+        each
+        for each in words
+        if abs(len(each) - len(typed)) <= 1
+        and len(letters.symmetric_difference(each)) <= LENGTHS_APART
+    )
+    similar = suggest_names(typed, near) if typed.isalpha() else []
+    transposed = [each for each in similar if sorted(each) == sorted(typed)]
+    return next(
+        iter(transposed or difflib.get_close_matches(typed, similar, 1, TYPO_LIKENESS)), None
+    )

@@ -11,6 +11,8 @@ from collections.abc import Collection, Iterable
 
 from hexhub.derived.package_values import Name
 from hexhub.search import query as query_syntax
+from hexhub.search.names import ANYWHERE_MIN, NameQuery, fold
+from hexhub.search.text import split_words
 
 END = "\n"
 
@@ -36,11 +38,12 @@ class InvertedIndex:
 
 
 class TextIndex:
-    """Indexes packages by lowercase name and by the stems in their description."""
+    """Indexes packages by folded name and by the stems in their description."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, tuple[Name, ...]] = {}
         self._by_word = InvertedIndex()
+        self._by_short_word = InvertedIndex()
         self._names: str | None = END
         """All names with END before and after each; None when it has to be built again."""
         self._new: list[str] = []
@@ -52,19 +55,21 @@ class TextIndex:
         """Update a package's stems. `before` is None for a new one, `after` for a deleted one."""
         if before is None:
             self._add_name(key)
+            self._by_short_word.update(key, (), _short_words(key[1]))
         elif after is None:
             self._remove_name(key)
+            self._by_short_word.update(key, _short_words(key[1]), ())
         self._by_word.update(key, before or (), after or ())
 
     def _add_name(self, key: Name) -> None:
-        folded = key[1].lower()
+        folded = fold(key[1])
         keys = self._by_name.get(folded, ())
         if not keys:
             self._new.append(folded + END)
         self._by_name[folded] = (*keys, key)
 
     def _remove_name(self, key: Name) -> None:
-        folded = key[1].lower()
+        folded = fold(key[1])
         keys = tuple(each for each in self._by_name[folded] if each != key)
         if keys:
             self._by_name[folded] = keys
@@ -73,16 +78,8 @@ class TextIndex:
             self._names = None
 
     def matching(self, text: str) -> set[Name]:
-        """Return packages that match by name, `repository/name` or any description word.
-
-        Several words also match a name that contains all of them, as in `nimble parsec`.
-        """
+        """Return packages that match by name, `repository/name` or any description word."""
         found = self.find_by_stems(query_syntax.stems(text)) | self.find_by_name(text)
-        words = text.split()
-        longest = max(words, key=len, default="")
-        if len(words) > 1 and len(longest) >= query_syntax.ANYWHERE_MIN:
-            having = self.find_by_substring(longest)
-            found.update(key for key in having if all(word in key[1].lower() for word in words))
         repository, slash, name = text.partition("/")
         if slash:
             found.update(key for key in self.find_by_name(name) if key[0] == repository)
@@ -93,15 +90,20 @@ class TextIndex:
         return set().union(*(self._by_word.lookup(stem) for stem in stems))
 
     def find_by_name(self, text: str) -> set[Name]:
-        """Match names by substring, or exactly if the text is shorter than ANYWHERE_MIN."""
-        if len(text) < query_syntax.ANYWHERE_MIN:
-            return set(self._by_name.get(text, ()))
-        return self.find_by_substring(text)
+        """Return the packages whose name matches a `NameQuery`."""
+        wanted = NameQuery(text)
+        if len(wanted.longest) >= ANYWHERE_MIN:
+            candidates = self._find_by_substring(wanted.longest)
+        else:
+            candidates = set(self._by_short_word.lookup(wanted.longest))
+            if len(text) >= ANYWHERE_MIN:
+                candidates |= self._find_by_substring(wanted.folded)
+        return {key for key in candidates if wanted.matches(key[1])}
 
-    def find_by_substring(self, text: str) -> set[Name]:
-        """Return packages whose lowercase name contains the text."""
+    def _find_by_substring(self, text: str) -> set[Name]:
+        """Return packages whose folded name contains the text."""
         found: set[Name] = set()
-        if END in text:
+        if not text:
             return found
         if self._names is None:
             self._names = END + "".join(name + END for name in self._by_name)
@@ -114,3 +116,7 @@ class TextIndex:
             found.update(self._by_name[names[start:end]])
             at = end
         return found
+
+
+def _short_words(name: str) -> list[str]:
+    return [word for word in split_words(name.lower()) if len(word) < ANYWHERE_MIN]

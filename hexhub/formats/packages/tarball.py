@@ -29,8 +29,8 @@ __all__ = [
     "NotSmall",
     "Tarball",
     "read",
-    "read_description",
     "read_files",
+    "read_head_metadata",
     "read_metadata",
     "read_small",
 ]
@@ -109,13 +109,12 @@ def read_files(data: bytes) -> Iterator[tuple[ArchiveEntry, bytes]]:
         yield entry, b"".join(chunks)
 
 
-def read_description(head: bytes) -> str | None:
-    """Return the package description from the first bytes of a verified tarball, or None."""
+def read_head_metadata(head: bytes) -> dict[str, object] | None:
+    """Return the metadata from the first bytes of a verified tarball, or None."""
     try:
         for header, data in read_tar([head]):
             if header.name == "metadata.config":
-                found = _metadata(b"".join(data)).get("description")
-                return found if isinstance(found, str) else None
+                return _metadata(b"".join(data))
     except Malformed:  # the metadata extends beyond `head`
         pass
     return None

@@ -10,11 +10,12 @@ from hexhub.domain.accounts import viewers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
+from hexhub.search.scope import Scope
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.shared.content import docs_markdown, upstream_docs
+from hexhub.sites.shared.content import docs_markdown, scoped_search, upstream_docs
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
@@ -26,15 +27,20 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     """Search the documentation that the caller may read."""
     with call.hub.store.view() as view:
         visible = [each for each in viewers.repositories(view, call.viewer) if _opens(call, each)]
-    package = None
-    if "package" in given:
-        repository, package = split(given["package"])
-        visible = [each for each in visible if each == repository]
-    hits = await VisibleLists(call, visible).docs(given["query"], package=package, limit=FOUND_MAX)
-    if not hits:
-        return "Nothing matches. Try fewer words, or the name of the function alone."
-    lines: list[str] = []
-    for hit in hits:
+    listed = given.get("packages", "")
+    if "package" in given:  # as in the other tools, a name alone is a public package
+        listed += "," + "/".join(split(given["package"]))
+    found, coverage = await scoped_search.find(
+        call, VisibleLists(call, visible), given["query"], Scope.parse(listed), limit=FOUND_MAX
+    )
+    lines = coverage.describe_gaps()
+    if not found.is_complete:
+        lines.append(scoped_search.INCOMPLETE)
+    elif not found.hits and not coverage.pending:
+        lines.append("Nothing matches. Try other words, or the name of the function alone.")
+    if found.corrected:
+        lines.append(f"Showing results for `{found.corrected}`.")
+    for hit in found.hits:
         name = hit.package if hit.repository == PUBLIC else f"{hit.repository}/{hit.package}"
         lines += [
             f"- {hit.title} ({name} {hit.version}, page `{hit.ref}`)",

@@ -14,7 +14,14 @@ from hexhub.formats.configuration.rule_names import display_name
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.search import Query
-from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
+from hexhub.search.names import NameQuery
+from hexhub.sites.shared.catalog import (
+    availability,
+    cached_search,
+    git_releases,
+    package_advisories,
+    visibility,
+)
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.configuration import rule_verdicts
 from hexhub.sites.shared.content import changelogs, docs_markdown, file_diff
@@ -74,12 +81,18 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     if hub.mirror is not None and len(lines) < FOUND_MAX:
         known = {each.name for each in found if each.repository == PUBLIC}
         theirs = await hub.mirror.search.find(text)
+        cached = await cached_search.find(hub, query, hub.clock.timings.search_wait_s)
         if theirs.unavailable:
             note = "\n\nUpstream results are unavailable. Only this hub's packages were searched."
+        if not cached.is_complete:
+            note += f"\n\n{cached_search.INCOMPLETE}"
+        described = cached.descriptions | {
+            str(each["name"]): _description(each) for each in theirs.packages
+        }
         lines += [
-            f"- {each['name']} (hex.pm): {_description(each)}"
-            for each in theirs.packages
-            if str(each.get("name")) not in known
+            f"- {name} (hex.pm): {' '.join(described[name].split()) or 'no description'}"
+            for name in sorted(described, key=NameQuery(query.text).rank)
+            if name not in known
         ][: FOUND_MAX - len(lines)]
     if not lines:
         lines = ["No package matches. Try fewer words, or a part of the name with * at either end."]
@@ -96,7 +109,7 @@ def _blocked_note(entry: availability.BlockedEntry | None) -> str:
 def _description(document: Mapping[str, object]) -> str:
     meta = document.get("meta")
     text = meta.get("description") if isinstance(meta, dict) else None
-    return " ".join(str(text or "no description").split())
+    return str(text or "")
 
 
 async def _find(call: Call, repository: str, name: str) -> visibility.VisiblePackage:

@@ -18,7 +18,7 @@ Work = Callable[[Call, Mapping[str, str]], Awaitable[str]]
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """A tool. `takes` describes its string parameters, and `needs` lists the required ones."""
+    """A tool. `takes` describes its parameters, and `needs` lists the required ones."""
 
     title: str
     description: str
@@ -27,6 +27,8 @@ class Tool:
     work: Work
     quotes_packages: bool = True
     """Whether results can contain text written by package authors."""
+    lists: tuple[str, ...] = ()
+    """The parameters that are lists instead of strings. `work` receives them joined by commas."""
 
 
 PACKAGE = "The name, such as `jason`, or `acme/core` for a private package."
@@ -49,10 +51,17 @@ TOOLS: Mapping[str, Tool] = {
     ),
     "search_docs": Tool(
         "Search documentation",
-        "Find modules, functions and guides in the documentation of all packages, or of one.",
-        {"query": "Words or the name of a function.", "package": "Search only this package."},
+        "Find modules, functions and guides in the documentation of all packages, or of some. "
+        "Name a public package to include it even if the hub has not cached its documentation.",
+        {
+            "query": "Words or the name of a function.",
+            "package": "Search only this package.",
+            "packages": "Search only these packages, such as a project's dependencies: `jason`, "
+            "`ecto:3.12.0` or `acme/core`. Results name the version that was searched.",
+        },
         ("query",),
         docs.search,
+        lists=("packages",),
     ),
     "read_docs": Tool(
         "Read documentation",
@@ -92,6 +101,8 @@ TOOLS: Mapping[str, Tool] = {
     ),
 }
 CURSOR = "The pagination cursor from the end of the previous result."
+STRING: Mapping[str, Any] = {"type": "string"}
+LIST: Mapping[str, Any] = {"type": "array", "items": STRING}
 
 
 def list_tools() -> list[dict[str, Any]]:
@@ -104,7 +115,7 @@ def list_tools() -> list[dict[str, Any]]:
             "inputSchema": {
                 "type": "object",
                 "properties": {
-                    each: {"type": "string", "description": text}
+                    each: {**(LIST if each in tool.lists else STRING), "description": text}
                     for each, text in {**tool.takes, "cursor": CURSOR}.items()
                 },
                 "required": list(tool.needs),
@@ -123,7 +134,13 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
     tool = TOOLS.get(name) if isinstance(name, str) else None
     if tool is None:
         raise ProtocolError(mcp.INVALID_PARAMS, f"there is no tool {str(name)[:60]}")
-    given = arguments if isinstance(arguments, dict) else {}
+    given = dict(arguments) if isinstance(arguments, dict) else {}
+    for each in tool.lists:
+        value = given.get(each)
+        if isinstance(value, list) and all(isinstance(item, str) for item in value):
+            given[each] = ",".join(value)
+        elif value and not isinstance(value, str):
+            return _text(f"{each} must be a list of strings: {tool.takes[each]}", is_error=True)
     known = {**tool.takes, "cursor": ""}
     values = {
         each: str(value).strip()

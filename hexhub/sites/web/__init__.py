@@ -9,6 +9,7 @@ from hexhub.sites.web import admin
 from hexhub.sites.web.browse import (
     badges,
     docs_home,
+    docs_search,
     feeds,
     home,
     llms_txt,
@@ -61,6 +62,7 @@ PAGES = (
     assets,
     package_list,
     docs_home,
+    docs_search,
     package,
     diff,
     badges,

@@ -12,6 +12,7 @@ from hexhub.errors import Unavailable
 from hexhub.runtime import task_runner
 from hexhub.search import docs as docs_search
 from tests.hexhub.mirrors import Pair
+from tests.hexhub.search.searching import call_tool, find_hits
 from tests.support.packages import docs_archive
 from tests.support.polling import eventually
 
@@ -28,12 +29,11 @@ async def document(pair: Pair, name: str, version: str, text: str) -> None:
 
 async def found(pair: Pair, text: str) -> list[tuple[str, str]]:
     """What the search finds once everything that is kept is known."""
-    mirror, search = pair.hub.hub.mirror, pair.hub.hub.search.docs
+    mirror = pair.hub.hub.mirror
     assert mirror is not None
     await eventually(lambda: mirror.mirrored.under_way == 0)
     await mirror.copies.flush()
-    await search.wait_until_indexed()
-    return [(hit.package, hit.version) for hit in await search.find(text, ["hexpm"])]
+    return [(hit.package, hit.version) for hit in await find_hits(pair.hub, text)]
 
 
 async def test_cached_upstream_docs_are_searchable(pair: Pair) -> None:
@@ -86,5 +86,6 @@ async def test_docs_are_indexed_after_a_storage_outage(pair):
     with patch.object(search._unpacked, "get", side_effect=Unavailable("storage is down")):
         assert (await pair.get("/docs/cache-1.0.0.tar.gz")).status == 200
         assert await found(pair, "kindling") == []
+        assert "may be incomplete" in await call_tool(pair.mara)
     await pair.hub.advance(task_runner.RETRY_S + 1)
     assert await found(pair, "kindling") == [("cache", "1.0.0")]

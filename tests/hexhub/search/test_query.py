@@ -10,6 +10,7 @@ from hypothesis import given, strategies as st
 
 from hexhub.search import Query
 from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.search.searching import find_hits
 from tests.support.packages import Requirement, docs_archive, tarball
 
 
@@ -68,6 +69,7 @@ async def fill(hub: TestHub, mara: Person) -> TestHub:
         ("name:*more", {"jason_more"}),
         ("more jason", {"jason_more"}),
         ("jason more", {"jason_more"}),
+        ("Jason-More", {"jason_more"}),
         ("license:apache", {"jason", "jason_more", "web"}),
         ("license:mit", set()),
         ("owner:mara", {"jason", "jason_more", "web"}),
@@ -119,15 +121,12 @@ async def test_documentation_is_found_by_its_text_until_it_is_deleted(
 ) -> None:
     page = "<title>Changesets</title><body>Cast and validate<script>hidden()</script></body>"
     await docs(mara, "jason", index_html=page)
-    search = populated_hub.hub.search.docs
-    await search.wait_until_indexed()
-    (hit,) = await search.find("valid", ["hexpm"])
+    (hit,) = await find_hits(populated_hub, "valid")
     assert (hit.package, hit.title, hit.ref) == ("jason", "Changesets", "index.html")
-    assert not await search.find("hidden", ["hexpm"])
-    assert not await search.find("valid", ["acme"])
+    assert not await find_hits(populated_hub, "hidden")
+    assert not await find_hits(populated_hub, "valid", "acme")
     await mara.delete("/api/packages/jason/releases/1.0.0/docs")
-    await search.wait_until_indexed()
-    assert not await search.find("valid", ["hexpm"])
+    assert not await find_hits(populated_hub, "valid")
 
 
 @pytest.mark.parametrize(
@@ -146,18 +145,18 @@ async def test_invalid_search_data_in_a_docs_archive_is_ignored(
 ) -> None:
     files = {"index.html": b"<body>fine", "dist/search_data-0123ABCD.js": data.encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await populated_hub.hub.search.docs.wait_until_indexed()
-    assert not await populated_hub.hub.search.docs.find("evil", ["hexpm"])
-    assert await populated_hub.hub.search.docs.find("fine", ["hexpm"])
+    assert not await find_hits(populated_hub, "evil")
+    assert await find_hits(populated_hub, "fine")
 
 
 @pytest.mark.parametrize(
     "text", ['"', "a OR b", "NEAR(a b)", "*", "title:x", "(((", "x" * 5000, "\0"]
 )
 async def test_query_text_is_not_interpreted_as_index_syntax(
-    populated_hub: TestHub, text: str
+    populated_hub: TestHub, mara: Person, text: str
 ) -> None:
-    assert await populated_hub.hub.search.docs.find(text, ["hexpm"]) == []
+    await docs(mara, "jason", index_html="<title>Guide</title>kindling")
+    assert await find_hits(populated_hub, text) == []
 
 
 async def test_search_excerpts_omit_markdown_syntax(populated_hub: TestHub, mara: Person) -> None:
@@ -168,8 +167,7 @@ async def test_search_excerpts_omit_markdown_syntax(populated_hub: TestHub, mara
     data = json.dumps({"items": [{"title": "Glow", "ref": "glow.html", "doc": doc}]})
     files = {"index.html": b"x", "dist/search_data-0123ABCD.js": f"searchData={data}".encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await populated_hub.hub.search.docs.wait_until_indexed()
-    (hit,) = await populated_hub.hub.search.docs.find("fade", ["hexpm"])
+    (hit,) = await find_hits(populated_hub, "fade")
     assert "".join(hit.excerpt) == (
         "Glow See Glow.fade/2 and the guide, a lamp. Glow.fade(:lamp) "
         "Careful with snake_case and 2 * 3."

@@ -5,7 +5,8 @@ from __future__ import annotations
 from hypothesis import given, strategies as st
 
 from hexhub.derived.package_values import Name
-from hexhub.search.query import ANYWHERE_MIN, stems
+from hexhub.search.names import NameQuery
+from hexhub.search.query import stems
 from hexhub.search.words import TextIndex
 
 NAMES = st.sampled_from(["ab", "aB", "abC", "b_abc"])
@@ -21,7 +22,7 @@ TEXTS = st.one_of(
 
 
 def name_matches(name: str, wanted: str) -> bool:
-    return wanted in name if len(wanted) >= ANYWHERE_MIN else wanted == name
+    return NameQuery(wanted).matches(name)
 
 
 def matches(key: Name, message: frozenset[str], text: str) -> bool:

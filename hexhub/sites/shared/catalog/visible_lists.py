@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 
-from hexhub.domain.accounts import viewers
+from hexhub.derived.package_values import Name
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.http.call import Call
 from hexhub.schema import Package
-from hexhub.search import Hit, PackageSummary, PublishedRelease, Query
+from hexhub.search import PackageSummary, PublishedRelease, Query, Results
 
 
 class VisibleLists:
@@ -24,13 +26,25 @@ class VisibleLists:
         return await self._hub.search.packages.find(self.repositories, query, sort, self._today)
 
     async def docs(
-        self, text: str, *, package: str | None = None, limit: int, offset: int = 0
-    ) -> list[Hit]:
-        """Search the documentation, best matches first."""
-        hits = await self._hub.search.docs.find(
-            text, self.repositories, package=package, limit=limit, offset=offset
+        self, text: str, *, within: Collection[Name] | None = None, limit: int, offset: int = 0
+    ) -> Results:
+        """Search the documentation of all packages or of some, best matches first."""
+        index = self._hub.search.docs
+        names = self.select_visible(index.indexed if within is None else within)
+        found = await index.find(text, names, limit=limit, offset=offset)
+        hits = [hit for hit in found.hits if self.includes(hit.repository, hit.package)]
+        has_failures = self.select_visible(
+            index.failed if within is None else index.failed & {*names}
         )
-        return [hit for hit in hits if self.includes(hit.repository, hit.package)]
+        return replace(found, hits=hits, is_complete=found.is_complete and not has_failures)
+
+    def select_visible(self, names: Iterable[Name]) -> list[Name]:
+        """Return the packages that the caller may see, whether or not they exist."""
+        found = [name for name in names if name[0] in self.repositories]
+        if not permissions.is_restricted(self._viewer.actor):
+            return found
+        with self._hub.store.view() as view:
+            return [name for name in found if viewers.may_see(view, self._viewer, *name)]
 
     async def recent(self, count: int) -> list[PublishedRelease]:
         """Return the newest releases."""

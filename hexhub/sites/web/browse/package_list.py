@@ -1,4 +1,4 @@
-"""The package list, package search, docs search and search suggestions."""
+"""The package list, package search and search suggestions."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
+from hexhub.search.names import NameQuery
 from hexhub.search.query import FILTERS, split_filters, with_filters
-from hexhub.sites.shared.catalog import availability
+from hexhub.sites.shared.catalog import availability, cached_metadata, cached_search
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages
@@ -26,6 +27,7 @@ routes = Routes(pages.web)
 contested = Routes(pages.web)
 
 PER_PAGE = 30
+CACHED_MAX = 100
 SORTS = (
     ("relevance", "Best match"),
     ("recent_downloads", "Recent downloads"),
@@ -62,14 +64,17 @@ async def index(call: Call) -> StreamResponse:
     found = await lists.packages(query, sort)
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
-    docs = await lists.docs(text, limit=5) if text and page == 1 else []
+    docs = (await lists.docs(text, limit=5)).hits if text and page == 1 else []
     cached: list[cached_packages.CachedPackage] = []
     others: list[str] = []
+    in_cache = cached_search.CachedResults()
     if PUBLIC in lists.repositories and text:
-        cached, others = await cached_packages.search(hub, query)
+        in_cache, others = await cached_packages.search(hub, query, hub.clock.timings.search_wait_s)
+        cached = in_cache.packages[:CACHED_MAX]
     elif PUBLIC in lists.repositories and page == count:
         cached = (await cached_packages.newest(hub))[:PER_PAGE]
-    exact = next((name for name in _names(cached, others) if name == _name(query.text)), None)
+    wanted = NameQuery(query.text)
+    exact = next((name for name in _names(cached, others, wanted) if name == wanted.name), None)
     exact_version = next((each.version for each in cached if each.name == exact), "")
     cached = [each for each in cached if each.name != exact and page == count]
     others = [name for name in others if name != exact and page == count]
@@ -100,6 +105,8 @@ async def index(call: Call) -> StreamResponse:
         exact=exact if page == 1 else None,
         exact_version=exact_version,
         cached=cached,
+        omitted=max(0, len(in_cache.packages) - CACHED_MAX),
+        warning=None if in_cache.is_complete else cached_search.INCOMPLETE,
         others=others,
         text=text,
         found=part,
@@ -122,13 +129,11 @@ def _apply_filters(text: str, submitted: dict[str, str], sort: str) -> Response:
     return pages.redirect(f"/packages?{query}" if query else "/packages", status=302)
 
 
-def _name(text: str) -> str:
-    """Convert space-separated words to a package name."""
-    return "_".join(text.lower().split())
-
-
-def _names(cached: list[cached_packages.CachedPackage], others: list[str]) -> list[str]:
-    return [*(each.name for each in cached), *others]
+def _names(
+    cached: list[cached_packages.CachedPackage], others: list[str], wanted: NameQuery
+) -> list[str]:
+    """Merge upstream names by relevance, so that a match in a description follows those in names."""
+    return sorted([*(each.name for each in cached), *others], key=wanted.rank)
 
 
 async def _spelling_suggestions(
@@ -153,15 +158,17 @@ async def suggest(call: Call) -> StreamResponse:
     lists = VisibleLists(call)
     query = Query.parse(text)
     found = await lists.packages(query, "relevance")
-    docs = await lists.docs(text, limit=TYPED_DOCS)
+    docs = (await lists.docs(text, limit=TYPED_DOCS)).hits
     hits = await _package_hits(call.hub, found[:TYPED_PACKAGES])
     if PUBLIC in lists.repositories:
-        cached, others = await cached_packages.search(call.hub, query)
+        cached, others = await cached_packages.search(call.hub, query, cached_metadata.BRIEF_WAIT_S)
+        wanted = NameQuery(query.text)
         room = max(TYPED_UPSTREAM, TYPED_PACKAGES - len(hits))
-        names = _names(cached, others)[:room]
-        texts = await cached_descriptions.load(call.hub, names)
-        theirs = [_upstream_hit(call.hub, name, texts.get(name, "")) for name in names]
-        exact = [each for each in theirs if each["title"] == _name(text)]
+        names = _names(cached.packages[:room], others, wanted)[:room]
+        theirs = [
+            _upstream_hit(call.hub, name, cached.descriptions.get(name, "")) for name in names
+        ]
+        exact = [each for each in theirs if each["title"] == wanted.name]
         hits = exact + hits + [each for each in theirs if each not in exact]
     hits = hits or await _spelling_suggestions(call, lists, query)
     hits += [
@@ -202,23 +209,3 @@ def _package_hit(each: PackageSummary, blocked: availability.BlockedEntry | None
 def _upstream_hit(hub: Hub, name: str, text: str = "") -> dict[str, str]:
     kind = pages.upstream_name(hub)
     return {"kind": kind, "title": name, "text": text, "url": f"/packages/{name}"}
-
-
-@routes.get("/search", allow=pages.READER)
-async def docs(call: Call) -> StreamResponse:
-    """Search the full text of all documentation that the caller may read."""
-    text = str(call.query.get("q", "")).strip()[:200]
-    package = str(call.query.get("package", "")) or None
-    page = min(pages.page_number(call), 50)
-    lists = VisibleLists(call)
-    hits = await lists.docs(text, package=package, limit=21, offset=(page - 1) * 20)
-    return pages.page(
-        "browse/docs_search.html",
-        text=text,
-        package=package,
-        hits=[(hit, package_paths.docs_result_path(hit)) for hit in hits[:20]],
-        page_number=page,
-        more=len(hits) > 20,
-        link="/search?" + urlencode({"q": text} | ({"package": package} if package else {})),
-        public=PUBLIC,
-    )

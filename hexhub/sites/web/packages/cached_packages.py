@@ -2,111 +2,40 @@
 
 from __future__ import annotations
 
-import asyncio
 import heapq
 from collections.abc import Collection
-from dataclasses import dataclass, field, replace
-from datetime import datetime
-from typing import TYPE_CHECKING
-from weakref import WeakKeyDictionary
+from dataclasses import replace
 
-from hexhub.derived import table_scans
+from hexhub.derived import time_slices
 from hexhub.errors import HubError
-from hexhub.schema import PUBLIC, CachedFile, Package
+from hexhub.hub import Hub
 from hexhub.search import Query
+from hexhub.search.names import NameQuery, fold
+from hexhub.sites.shared.catalog import cached_search
+from hexhub.sites.shared.catalog.cached_lists import TTL_S, CachedPackage, hidden_among, newest
+from hexhub.sites.shared.catalog.cached_search import CachedResults
 
-if TYPE_CHECKING:
-    from cluster import Store
-    from hexhub.hub import Hub
+__all__ = ["TTL_S", "CachedPackage", "names", "newest", "search"]
 
-TTL_S = 30.0
 FOUND_MAX = 20
-KINDS = {"tarballs": ".tar", "docs": ".tar.gz"}
-"""The cache directories to list, with their file extensions."""
 
 
-@dataclass(frozen=True, slots=True)
-class CachedPackage:
-    """An upstream package and its most recently fetched release."""
-
-    name: str
-    version: str
-    at: datetime
-
-
-@dataclass
-class _Cached:
-    at: float = -TTL_S
-    found: dict[str, list[CachedPackage]] = field(
-        default_factory=lambda: {kind: [] for kind in KINDS}
+async def search(hub: Hub, query: Query, wait_s: float) -> tuple[CachedResults, list[str]]:
+    """Return the matching cached packages and other upstream names, exact matches first."""
+    cached = await cached_search.find(hub, query, wait_s)
+    wanted = NameQuery(query.text or query.name or "")
+    # Only names are known for the other packages, so no other filter can match.
+    if hub.mirror is None or not wanted.name or replace(query, text="", name=None) != Query():
+        return cached, []
+    candidates = {name for name in await names(hub) if wanted.longest in fold(name)}
+    candidates -= {each.name for each in cached.packages} | hidden_among(hub, candidates)
+    ranks = await time_slices.gather(
+        (wanted.rank(name), len(name), name)
+        if wanted.name in name or wanted.matches(name)
+        else None
+        for name in candidates
     )
-    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-
-
-_cached: WeakKeyDictionary[Store, _Cached] = WeakKeyDictionary()
-
-
-async def newest(hub: Hub, kind: str = "tarballs") -> list[CachedPackage]:
-    """List packages with cached `tarballs` or `docs`, latest fetch first. Cached for 30 s."""
-    if hub.mirror is None:
-        return []
-    cached = _cached.setdefault(hub.store, _Cached())
-    async with cached.lock:
-        if hub.clock.monotonic() - cached.at >= TTL_S:
-            cached.found = await _read(hub)
-            cached.at = hub.clock.monotonic()
-    return cached.found[kind]
-
-
-async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
-    assert hub.mirror is not None
-    found: dict[str, dict[str, CachedPackage]] = {kind: {} for kind in KINDS}
-    async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
-        for row in rows:
-            kind, _, file = row.path.partition("/")
-            if kind not in KINDS or row.removed_at is not None:
-                continue
-            name, _, version = file.removesuffix(KINDS[kind]).partition("-")
-            known = found[kind].get(name)
-            if known is None or known.at < row.fetched_at:
-                found[kind][name] = CachedPackage(name, version, row.fetched_at)
-    for each in found.values():
-        for name in _hidden(hub, each):
-            del each[name]
-    return {
-        kind: sorted(each.values(), key=lambda one: one.at, reverse=True)
-        for kind, each in found.items()
-    }
-
-
-def _hidden(hub: Hub, names: Collection[str]) -> set[str]:
-    """The names whose page does not show the upstream's package."""
-    assert hub.mirror is not None
-    with hub.store.view() as view:
-        hosted = {
-            name for name in hub.mirror.names.hosted & {*names} if view.get(Package, PUBLIC, name)
-        }
-    return hosted | hub.mirror.names.withheld_among(names)
-
-
-async def search(hub: Hub, query: Query) -> tuple[list[CachedPackage], list[str]]:
-    """Search by name. Returns cached packages and other upstream names, exact matches first."""
-    text = query.text or (query.name or "").strip("*")
-    wanted = "_".join(text.lower().split())
-    # Only names are known for these packages, so no other filter can match.
-    narrowed = replace(query, text="", name=None) != Query()
-    if hub.mirror is None or not wanted or narrowed:
-        return [], []
-
-    def rank(name: str) -> tuple[bool, bool, int, str]:
-        return name != wanted, not name.startswith(wanted), len(name), name
-
-    cached = [each for each in await newest(hub) if wanted in each.name]
-    cached.sort(key=lambda each: rank(each.name))
-    known = {each.name for each in cached}
-    more = [name for name in await names(hub) if wanted in name and name not in known]
-    more = list(set(more) - _hidden(hub, more))
-    return cached[:FOUND_MAX], heapq.nsmallest(FOUND_MAX, more, key=rank)
+    return cached, [name for _, _, name in heapq.nsmallest(FOUND_MAX, filter(None, ranks))]
 
 
 async def names(hub: Hub) -> Collection[str]:

@@ -1,0 +1,83 @@
+"""Reads upstream packages' descriptions and licenses from cached tarballs, without a request."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
+
+from cachetools import FIFOCache
+
+from hexhub.errors import HubError
+from hexhub.formats.packages import tarball
+from hexhub.runtime.task_runner import for_each
+from hexhub.search.query import stems
+from hexhub.sites.shared.catalog.cached_lists import CachedPackage
+from hexhub.storage.replica_cache import bulk_reads
+
+if TYPE_CHECKING:
+    from cluster import Store
+    from hexhub.hub import Hub
+
+BRIEF_WAIT_S = 0.3
+"""How long a list or a suggestion waits for storage."""
+HEAD_SIZES = (16_384, 262_144)
+"""Clients write the metadata at the start of a tarball. Only a long file list needs a second read."""
+CACHE_SIZE = 50_000
+TEXT_LENGTH_MAX = 1000
+LICENSES_MAX = 10
+
+
+@dataclass(frozen=True, slots=True)
+class CachedMetadata:
+    """A package's description, the stems in it, and its licenses."""
+
+    description: str = ""
+    words: tuple[str, ...] = ()
+    licenses: tuple[str, ...] = ()
+
+
+_known: WeakKeyDictionary[Store, FIFOCache[bytes, CachedMetadata]] = WeakKeyDictionary()
+
+
+async def load(
+    hub: Hub, packages: Sequence[CachedPackage], wait_s: float = BRIEF_WAIT_S
+) -> dict[str, CachedMetadata]:
+    """Return the metadata that was read in time, by name. The next call continues the work."""
+    known = _known.setdefault(hub.store, FIFOCache(CACHE_SIZE))
+
+    async def read(package: CachedPackage) -> None:
+        if package.checksum not in known:  # a concurrent search may have read it
+            with suppress(HubError, OSError):
+                known[package.checksum] = await _read(hub, package)
+
+    if missing := [each for each in packages if each.checksum not in known]:
+        with suppress(TimeoutError), bulk_reads():
+            async with asyncio.timeout(wait_s):
+                await for_each(missing, read)
+    return {each.name: found for each in packages if (found := known.get(each.checksum))}
+
+
+async def _read(hub: Hub, package: CachedPackage) -> CachedMetadata:
+    for size in HEAD_SIZES:
+        head = hub.files.small_blobs.get(package.checksum)
+        if head is None:
+            blob = await hub.storage.open(package.checksum)
+            head = b"".join([piece async for piece in blob.chunks(0, min(package.size, size))])
+        if found := await asyncio.to_thread(_parse, head):
+            return found
+    return CachedMetadata()
+
+
+def _parse(head: bytes) -> CachedMetadata | None:
+    metadata = tarball.read_head_metadata(head)
+    if metadata is None:
+        return None
+    description, licenses = metadata.get("description"), metadata.get("licenses")
+    text = description[:TEXT_LENGTH_MAX] if isinstance(description, str) else ""
+    listed = licenses[:LICENSES_MAX] if isinstance(licenses, list) else [licenses]
+    names = tuple(each[:TEXT_LENGTH_MAX] for each in listed if isinstance(each, str))
+    return CachedMetadata(text, tuple(stems(text)), names)
