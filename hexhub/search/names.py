@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 from hexhub.search.text import split_words
 
 ANYWHERE_MIN = 3
 """Words of at least this length match any part of a name, shorter ones only a whole word of it."""
+_NAME_TEXT = re.compile(r"[\w\s.-]+")
 
 
 def fold(name: str) -> str:
@@ -18,7 +21,7 @@ class NameQuery:
 
     def __init__(self, text: str) -> None:
         self._text = text.lower()
-        self._words = split_words(self._text)
+        self._words = split_words(self._text) if _NAME_TEXT.fullmatch(text) else []
         self.name = "_".join(self._words)
         self.folded = fold(self.name)
         self.longest = max(self._words, key=len, default="")

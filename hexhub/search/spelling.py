@@ -35,12 +35,7 @@ def suggest_names(typed: str, names: Iterable[str]) -> list[str]:
 def correct_word(typed: str, words: Iterable[str]) -> str | None:
     """Return the word that was probably meant. Stricter than a suggestion, since it is applied."""
     letters = set(typed)
-    near = (
-        each
-        for each in words
-        if abs(len(each) - len(typed)) <= 1
-        and len(letters.symmetric_difference(each)) <= LENGTHS_APART
-    )
+    near = (each for each in words if len(letters.symmetric_difference(each)) <= LENGTHS_APART)
     similar = suggest_names(typed, near) if typed.isalpha() else []
     transposed = [each for each in similar if sorted(each) == sorted(typed)]
     return next(

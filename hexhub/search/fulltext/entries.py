@@ -58,10 +58,10 @@ class Title:
 
 @dataclass(frozen=True, slots=True)
 class AnalyzedDocs:
-    """A package's entries with their tokens, and its vocabulary by first letter."""
+    """A package's entries with their tokens, and its vocabulary by first letter and length."""
 
     entries: list[tuple[Item, str]]
-    spellings: dict[str, list[str]]
+    spellings: dict[tuple[str, int], list[str]]
 
 
 def analyze(package: str, items: Iterable[Item]) -> AnalyzedDocs:
@@ -81,7 +81,7 @@ def analyze(package: str, items: Iterable[Item]) -> AnalyzedDocs:
     for word, count in counts.most_common(SPELLINGS_MAX):
         # A word that the text has only once may itself be a typo.
         if count > 1 and len(word) >= spelling.LENGTH_MIN and word.isalpha():
-            spellings[word[0]].append(word)
+            spellings[word[0], len(word)].append(word)
     return AnalyzedDocs(entries, spellings)
 
 

@@ -36,7 +36,7 @@ create virtual table if not exists items using fts5 (
   tokenize = ascii, detail = none, columnsize = 0
 );
 create table if not exists spellings (
-  source integer, initial text, words text, primary key (source, initial)
+  source integer, initial text, length integer, words text, primary key (source, initial, length)
 );
 create table if not exists erased (at integer);
 attach ':memory:' as search;
@@ -126,8 +126,8 @@ class Index:
                 ),
             )
             connection.executemany(
-                "insert into spellings values (?, ?, ?)",
-                ((source, initial, " ".join(words)) for initial, words in docs.spellings.items()),
+                "insert into spellings values (?, ?, ?, ?)",
+                ((source, *key, " ".join(words)) for key, words in sorted(docs.spellings.items())),
             )
         self._packages[name] = IndexedPackage(source, *values)
         return self._packages[name]
@@ -220,10 +220,11 @@ class _Postings:
         ).fetchone()
         return msgspec.json.decode(entries, type=list[int])
 
-    def vocabulary(self, initial: str) -> set[str]:
+    def vocabulary(self, word: str) -> set[str]:
         (words,) = self._connection.execute(
-            "select group_concat(words, ' ') from spellings where source in scope and initial = ?",
-            (initial,),
+            "select group_concat(words, ' ') from spellings "
+            "where source in scope and initial = ? and length between ? and ?",
+            (word[0], len(word) - 1, len(word) + 1),
         ).fetchone()
         return set((words or "").split())
 

@@ -36,8 +36,8 @@ class Postings(Protocol):
     def lookup(self, *groups: Iterable[str]) -> list[int]:
         """Return the entries that have a token of every group. A final `*` marks a prefix."""
 
-    def vocabulary(self, initial: str) -> set[str]:
-        """Return the words that begin with a letter."""
+    def vocabulary(self, word: str) -> set[str]:
+        """Return the words with the same first letter and nearly the same length."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +153,7 @@ def _correct_spelling(postings: Postings, phrase: Phrase, unknown: list[str]) ->
     corrections = {
         word: correction
         for word in unknown[:CORRECTIONS_MAX]
-        if (correction := spelling.correct_word(word, postings.vocabulary(word[0])))
+        if (correction := spelling.correct_word(word, postings.vocabulary(word)))
     }
     if not corrections:
         return phrase

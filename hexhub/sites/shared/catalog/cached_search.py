@@ -36,7 +36,7 @@ async def find(hub: Hub, query: Query, wait_s: float) -> CachedResults:
         return CachedResults()
     packages = await cached_lists.newest(hub)
     known = await cached_metadata.load(hub, packages, wait_s)
-    wanted = NameQuery(query.text or query.name or "")
+    wanted = NameQuery(query.text or (query.name or "").strip("*"))
     words, described = (query_syntax.stems(each or "") for each in (query.text, query.description))
 
     def rank(name: str) -> tuple[int, int, int, str] | None:

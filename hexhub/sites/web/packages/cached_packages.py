@@ -23,7 +23,7 @@ FOUND_MAX = 20
 async def search(hub: Hub, query: Query, wait_s: float) -> tuple[CachedResults, list[str]]:
     """Return the matching cached packages and other upstream names, exact matches first."""
     cached = await cached_search.find(hub, query, wait_s)
-    wanted = NameQuery(query.text or query.name or "")
+    wanted = NameQuery(query.text or (query.name or "").strip("*"))
     # Only names are known for the other packages, so no other filter can match.
     if hub.mirror is None or not wanted.name or replace(query, text="", name=None) != Query():
         return cached, []
