@@ -41,6 +41,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Allowed sources", 300, "sources"),
     ("Startup and memory", 360, f"size {HUB}"),
     ("Package export", 300, "package_export"),
+    ("Documentation search", 900, "docs_search"),
     ("Data growth", 1800, "growth"),
 )
 """Heading in one of the pages, seconds after which something is wrong, and the bench."""

@@ -31,7 +31,8 @@ from hexhub.formats.licenses import license_terms
 from hexhub.formats.terms import erlang_text
 from hexhub.formats.text import html_text
 from hexhub.http import bodies
-from hexhub.search.sources import PAGE_MAX
+from hexhub.search.sources import PAGE_MAX, TEXT_MAX
+from hexhub.search.text import split_words
 from hexhub.sites.api import hub_config as api_hub_config
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
@@ -107,6 +108,12 @@ def cases() -> Iterator[Case]:
         yield Case(
             f"License, {name}", license_terms.LENGTH_MAX, repeated("", unit, "MIT"), _license
         )
+    yield Case(
+        "Search, case changes",
+        TEXT_MAX,
+        repeated("", "aBC"),
+        lambda data: split_words(data.decode()),
+    )
     for name, unit in (("tags", "<p>"), ("unclosed tags", "<a ")):
         yield Case(
             f"Docs HTML, {name}",
