@@ -104,10 +104,14 @@ class RuleSet:
         return filtered
 
     def _filter_names(self, name: str, entry: bytes) -> bytes | None:
+        return None if self.denies_package(name) else entry
+
+    def denies_package(self, name: str) -> bool:
+        """Whether a `deny` rule blocks every release of a package."""
         rules = [rule for rule in self._named if _matches_name(rule, name)]
         whole = max((rule for rule in rules if rule.requirement is None), key=_rank, default=None)
         some = any(rule.kind == "allow" and rule.requirement is not None for rule in rules)
-        return None if whole is not None and whole.kind == "deny" and not some else entry
+        return whole is not None and whole.kind == "deny" and not some
 
     def _filter_versions(self, entry: bytes) -> bytes | None:
         (listed,) = wire.decode_versions(wire.join([entry], PUBLIC)).packages

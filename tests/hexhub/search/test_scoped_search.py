@@ -5,6 +5,8 @@ import re
 
 import pytest
 
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import release_rules
 from hexhub.search import fetch_queue, scope
 from hexhub.sites.shared.content import scoped_search
 from hexhub.sites.shared.content.scoped_search import Gap
@@ -60,6 +62,15 @@ async def test_a_version_without_docs_falls_back_to_the_latest(pair):
     found = await call_tool(pair.mara, packages=["oak:1.5.0", "bare"], package="elm")
     assert releases_in(found) == ["elm/1.0.0", "oak/2.0.0"]
     assert f"{Gap.UNAVAILABLE.value}: bare" in found
+
+
+async def test_a_search_fetches_no_blocked_release(pair):
+    for name, requirement in (("elm", None), ("oak", "== 2.0.0")):
+        rule = release_rules.build_rule("deny", name, requirement, None, pair.hub.hub.now())
+        await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
+    found = await call_tool(pair.mara, packages=["oak:2.0.0", "elm"])
+    assert f"{Gap.BLOCKED.value}: elm" in found
+    assert downloads(pair) == ["/docs/oak-1.0.0.tar.gz"]
 
 
 async def test_an_anonymous_search_fetches_nothing(pair):

@@ -39,6 +39,7 @@ class Gap(Enum):
     RATE_LIMITED = "Not fetched because of your rate limit (search again in a minute)"
     FAILED = "Could not be fetched (search again in a minute)"
     SIGN_IN = "Not cached (sign in to fetch them)"
+    BLOCKED = "Not fetched, because a rule blocks them"
     OFFLINE = "Not cached, and the mirror is offline (ask an administrator to import them)"
     NOT_INDEXED = "Could not be indexed (ask an administrator to check the log)"
     UNAVAILABLE = "No documentation that you can read"
@@ -145,7 +146,10 @@ class _ScopeLoader:
             return Gap.OFFLINE
         if self._call.actor.anonymous:
             return Gap.SIGN_IN
-        return Gap.FAILED if listed is None else self._start_fetch(package)
+        if listed is None:
+            return Gap.FAILED
+        is_denied = mirror.verdicts.rules.denies_package(package.name)
+        return Gap.BLOCKED if is_denied else self._start_fetch(package)
 
     async def _read_upstream_names(self) -> Container[str] | None:
         """Return the cached list. A new hub first downloads it, which discloses no name."""
@@ -179,16 +183,21 @@ def _charge_rate_limit(call: Call) -> bool:
 
 
 async def _fetch(call: Call, package: ScopedPackage) -> None:
-    """Cache the named version's documentation, or else the latest. Raises the mirror's errors."""
+    """Cache the docs of the named version, or of the latest allowed one. Raises the mirror's errors."""
     mirror, release = call.hub.mirror, None
     assert mirror is not None
     _, entry = await mirror.package(package.name)
-    if any(each.version == package.version for each in entry.releases):
+    known = await mirror.releases.cached_package(package.name)
+    verdicts = await mirror.verdicts.of_package(known, download=False)
+    blocked = verdicts.blocked.keys() - verdicts.unchecked
+    if package.version in {each.version for each in entry.releases} - blocked:
         with suppress(NotFound):
             target = DocsTarget(PUBLIC, package.name, package.version)
             release, _ = await upstream_docs.find(call, target)
     if release is None:
-        release, _ = await upstream_docs.find(call, DocsTarget(PUBLIC, package.name, None))
+        release, _ = await upstream_docs.find(
+            call, DocsTarget(PUBLIC, package.name, None), skip=blocked
+        )
     # The index reads the tables, and the mirror writes them only after it has returned a file.
     await mirror.require_stored((await mirror.docs(package.name, release.version)).row)
     if not await mirror.flush():

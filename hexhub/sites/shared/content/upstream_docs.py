@@ -6,7 +6,7 @@ Cached archives remain readable during an outage.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -43,14 +43,19 @@ class _ApiPackage(msgspec.Struct):
     releases: tuple[_ApiRelease, ...] = ()
 
 
-async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
-    """Return the requested upstream release and all others as unsaved rows. Raises NotFound."""
+async def find(
+    call: Call, place: DocsTarget, *, skip: Container[str] = ()
+) -> tuple[Release, list[Release]]:
+    """Return the requested upstream release and all others as unsaved rows. Raises NotFound.
+
+    The versions in `skip` do not count as the latest.
+    """
     mirror, name = mirror_of(call, place), place.name
     if mirror is None or (place.version and not is_version(place.version)):
         raise NotFound
     releases = await _fetch_releases(mirror, place)
     versions = sorted(
-        (release.version for release in releases),
+        (release.version for release in releases if release.version not in skip),
         key=lambda text: (not Version.parse(text).pre, sort_key(text)),
         reverse=True,
     )
