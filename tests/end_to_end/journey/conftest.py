@@ -42,8 +42,7 @@ def window(chromium, hub):
             return page
 
         yield open_window
-    # ExDoc's in-place navigation fails its preflight in the docs sandbox, and then loads the page.
-    assert [each for each in errors if each != "Failed to fetch"] == []
+    assert errors == []
     assert [url for url in requested if not url.startswith((f"{hub.url}/", "data:", "blob:"))] == []
 
 

@@ -33,7 +33,8 @@ EXCEPTIONS = {
     "shared/catalog/git_releases.py permitted": "reads on a thread, after packages.get",
     "shared/urls/package_links.py LinkResolver": "rewrites the links of a page that all its readers share",
     "shared/projects/projects_git.py verify": "reads expired releases too, after may_see",
-    "web/packages/cached_packages.py _hidden": "only removes names from a list",
+    "shared/content/scoped_search.py _ScopeLoader": "looks up only the names that VisibleLists selects",
+    "shared/catalog/cached_lists.py hidden_among": "only removes names from a list",
 }
 
 

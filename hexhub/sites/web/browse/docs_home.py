@@ -10,9 +10,10 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
+from hexhub.sites.shared.catalog import cached_lists
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
-from hexhub.sites.web.packages import cached_descriptions, cached_packages
+from hexhub.sites.web.packages import cached_descriptions
 
 routes = Routes(pages.web)
 
@@ -32,7 +33,7 @@ async def show(call: Call) -> StreamResponse:
     page = min(pages.page_number(call), count)
     cached = []
     if PUBLIC in lists.repositories and page == count:
-        cached = (await cached_packages.newest(hub, "docs"))[:PER_PAGE]
+        cached = (await cached_lists.newest(hub, "docs"))[:PER_PAGE]
     return pages.page(
         "browse/docs_home.html",
         found=found[(page - 1) * PER_PAGE : page * PER_PAGE],

@@ -13,11 +13,11 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PublishedRelease, Query
-from hexhub.sites.shared.catalog import availability
+from hexhub.sites.shared.catalog import availability, cached_lists
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup
-from hexhub.sites.web.packages import cached_descriptions, cached_packages
+from hexhub.sites.web.packages import cached_descriptions
 
 routes = Routes(pages.web)
 
@@ -32,7 +32,7 @@ SIDEBAR_SIZE = 8
 async def show(call: Call) -> StreamResponse:
     """Show recent releases, new and popular packages, and client setup instructions."""
     hub, lists = call.hub, VisibleLists(call)
-    fetched = await cached_packages.newest(hub) if PUBLIC in lists.repositories else []
+    fetched = await cached_lists.newest(hub) if PUBLIC in lists.repositories else []
     recent = _by_package(await lists.recent(SCAN_LIMIT))
     popular = await lists.packages(Query(), "recent_downloads")
     newest = await lists.packages(Query(), "inserted_at")

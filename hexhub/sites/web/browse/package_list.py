@@ -17,7 +17,7 @@ from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
 from hexhub.search.names import NameQuery
 from hexhub.search.query import FILTERS, split_filters, with_filters
-from hexhub.sites.shared.catalog import availability, cached_metadata, cached_search
+from hexhub.sites.shared.catalog import availability, cached_lists, cached_metadata, cached_search
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages
@@ -65,14 +65,14 @@ async def index(call: Call) -> StreamResponse:
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
     docs = (await lists.docs(text, limit=5)).hits if text and page == 1 else []
-    cached: list[cached_packages.CachedPackage] = []
+    cached: list[cached_lists.CachedPackage] = []
     others: list[str] = []
     in_cache = cached_search.CachedResults()
     if PUBLIC in lists.repositories and text:
         in_cache, others = await cached_packages.search(hub, query, hub.clock.timings.search_wait_s)
         cached = in_cache.packages[:CACHED_MAX]
     elif PUBLIC in lists.repositories and page == count:
-        cached = (await cached_packages.newest(hub))[:PER_PAGE]
+        cached = (await cached_lists.newest(hub))[:PER_PAGE]
     wanted = NameQuery(query.text)
     exact = next((name for name in _names(cached, others, wanted) if name == wanted.name), None)
     exact_version = next((each.version for each in cached if each.name == exact), "")
@@ -130,7 +130,7 @@ def _apply_filters(text: str, submitted: dict[str, str], sort: str) -> Response:
 
 
 def _names(
-    cached: list[cached_packages.CachedPackage], others: list[str], wanted: NameQuery
+    cached: list[cached_lists.CachedPackage], others: list[str], wanted: NameQuery
 ) -> list[str]:
     """Merge upstream names by relevance, so that a match in a description follows those in names."""
     return sorted([*(each.name for each in cached), *others], key=wanted.rank)

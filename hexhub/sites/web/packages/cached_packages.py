@@ -12,10 +12,8 @@ from hexhub.hub import Hub
 from hexhub.search import Query
 from hexhub.search.names import NameQuery, fold
 from hexhub.sites.shared.catalog import cached_search
-from hexhub.sites.shared.catalog.cached_lists import TTL_S, CachedPackage, hidden_among, newest
+from hexhub.sites.shared.catalog.cached_lists import hidden_among
 from hexhub.sites.shared.catalog.cached_search import CachedResults
-
-__all__ = ["TTL_S", "CachedPackage", "names", "newest", "search"]
 
 FOUND_MAX = 20
 

@@ -334,7 +334,7 @@ topics:
     gleam publish, gleam add, gleam.toml, manifest.toml, Git dependency, netrc, Gleam errors,
     upload tarball with curl
   hosted-docs: >-
-    docs, HexDocs, ExDoc, private docs, read docs, search docs, docs URL, docs domain, DOCS_HOST,
+    docs, HexDocs, ExDoc, private docs, read docs, docs URL, docs domain, DOCS_HOST,
     share docs, docs missing, host docs, view docs, docs for older versions, docs access,
     docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
   package-rules#license-rules: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
@@ -413,6 +413,7 @@ topics:
   sso#scim-provisioning: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
     automatic accounts, bulk create users
+  search: search docs, find function, find package, dependency docs, search index
   secret-scanning: >-
     scan packages for secrets, detect credentials, password in a package, hardcoded, false positive,
     exempt files, gitleaks, TruffleHog, published a secret, key in a package, AWS key,

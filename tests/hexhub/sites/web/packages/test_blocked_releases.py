@@ -17,7 +17,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import evaluation, release_rules, upstream_names
 from hexhub.formats.advisories import osv
 from hexhub.mirror.releases import upstream_rows
-from hexhub.sites.web.packages import cached_packages
+from hexhub.sites.shared.catalog import cached_lists
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.registry import registry_package
@@ -165,7 +165,7 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair)
     assert (await pair.get("/tarballs/acorn-2.0.0.tar")).status == 200
     await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/acorn-2.0.0.tar")
     await pair.hub.hub.mirror.copies.flush()
-    pair.hub.clock.advance(cached_packages.TTL_S)
+    pair.hub.clock.advance(cached_lists.TTL_S)
     rule = await add_rule(pair.hub, "deny acorn > 1.0.0")
     for path in ("/", "/packages", "/packages?search=acorn"):
         assert re.search(r"acorn 2\.0\.0 (from \S+ )?blocked", text(await browser.get(path))), path
