@@ -17,11 +17,12 @@ import click
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
+from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
-from hexhub.cli.security.rules import LockFile, identify_releases, read_lock
+from hexhub.cli.security.rules import identify_releases
 from hexhub.config import Config
 from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name

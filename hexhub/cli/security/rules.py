@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
-from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name, format_age, stored_id
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal
@@ -355,28 +355,6 @@ def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.Loc
             click.echo(f"hexhub: to test private packages too, {UPGRADE_ADVICE}", err=True)
         return lock.releases
     return [lockfile.LockedRelease(row["name"], row["version"], row["repository"]) for row in rows]
-
-
-class LockFile(NamedTuple):
-    """A parsed lock file with its bytes, because a pipe can be read only once."""
-
-    path: str
-    data: bytes
-    lock: lockfile.Lock
-
-
-def read_lock(path: str) -> LockFile:
-    """Read a lock file. Raises Failed."""
-    file = Path(path)
-    try:
-        with file.open("rb") as opened:
-            data = opened.read(2 * lockfile.SIZE_MAX + 1)
-        lock = lockfile.read(file.name, data)
-    except (Malformed, OSError) as error:
-        raise Failed(f"{file}: {error}", ExitCode.USAGE) from None
-    if not data.strip():
-        print_warnings({"warnings": [f"{file} is empty. Fetch the project's dependencies first"]})
-    return LockFile(path, data, lock)
 
 
 COMMANDS = (rules,)

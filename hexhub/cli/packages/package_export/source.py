@@ -13,8 +13,8 @@ import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, ConnectionFailed, is_unknown_route
+from hexhub.cli.common.lock_files import read_lock
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options
-from hexhub.cli.security.rules import read_lock
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.dependencies import lockfile
