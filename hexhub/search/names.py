@@ -7,7 +7,7 @@ import re
 from hexhub.search.text import split_words
 
 ANYWHERE_MIN = 3
-"""Words of at least this length match any part of a name, shorter ones only a whole word of it."""
+"""A text with a word of this length matches any part of a name, any other only its whole words."""
 _NAME_TEXT = re.compile(r"[\w\s.-]+")
 
 
@@ -34,12 +34,13 @@ class NameQuery:
         name = name.lower()
         if len(self._text) >= ANYWHERE_MIN and self._text in name:
             return True
-        if len(self.folded) >= ANYWHERE_MIN and folded.startswith(self.folded):
+        parts = split_words(name)
+        if len(self.folded) >= ANYWHERE_MIN and any(
+            "".join(parts[start:]).startswith(self.folded) for start in range(len(parts))
+        ):
             return True
-        return all(
-            word in (name if len(word) >= ANYWHERE_MIN else split_words(name))
-            for word in self._words
-        )
+        within = name if len(self.longest) >= ANYWHERE_MIN else parts
+        return all(word in within for word in self._words)
 
     def rank(self, name: str) -> int:
         """Return a sort key: the exact name, a prefix, a substring, all words, then no match."""

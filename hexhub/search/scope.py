@@ -29,7 +29,9 @@ class ScopedPackage:
     @classmethod
     def parse(cls, text: str) -> ScopedPackage:
         """Parse `[REPOSITORY/]NAME[:VERSION]`."""
-        package, _, version = text[:400].partition(":")
+        # Users also copy `:ecto` from mix.exs, and `hexpm:acme` from mix.lock.
+        text = text[:400].removeprefix(f"{PUBLIC}:" if "/" in text else ":")
+        package, _, version = text.partition(":")
         repository, _, name = package.rpartition("/")
         return cls(repository.lower() or None, name, version or None)
 

@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import pairwise
 
 from hexhub.search import spelling
 from hexhub.search.sources import Item
@@ -26,6 +27,7 @@ QUALIFIERS_MAX = 6
 SPELLINGS_MAX = 5_000
 
 ARITY = re.compile(r"/\d{1,3}\b")
+_SYMBOLIC = re.compile(r"((?:\w{1,80}[.:]){0,10})([^\w\s]{1,4}|__[A-Za-z]\w{0,30}__)")
 _SEPARATOR = re.compile("[.:/]")
 
 
@@ -46,6 +48,8 @@ class Title:
             return cls(heading, parent, is_section=True)
         if " " in title:
             return cls(title, "")
+        if symbolic := _SYMBOLIC.fullmatch(title):
+            return cls(symbolic[2], symbolic[1][:-1])
         *modules, name = _SEPARATOR.split(title)
         return cls(name, ".".join(modules))
 
@@ -85,15 +89,30 @@ def analyze(package: str, items: Iterable[Item]) -> AnalyzedDocs:
     return AnalyzedDocs(entries, spellings)
 
 
+def symbolic_words(name: str) -> list[str]:
+    """Return a stand-in word for a name that splitting would lose, such as `|>` or `__schema__`."""
+    found = _SYMBOLIC.fullmatch(name)
+    # The final digit prevents stemming.
+    return [f"0x{found[2].lower().encode(errors='replace').hex()}0"] if found else []
+
+
+def _compounds(name: str) -> list[str]:
+    """Return `oauth` and `liveview`, which a change of case splits inside a longer name."""
+    names = (each for each in IDENTIFIER.findall(name) if not each.islower())
+    return [a + b for each in names for a, b in pairwise(split_words(each[:WORD_LENGTH_MAX]))]
+
+
 def identifier_words(identifier: str) -> list[str]:
     """Return the words of `GenServer`, and also `genserver`."""
     words = split_words(identifier[:WORD_LENGTH_MAX])
-    return [*words, "".join(words)] if len(words) > 1 else words
+    joined = ["".join(words)] if len(words) > 1 else []
+    return [*words, *joined, *(symbolic_words(identifier) if identifier[0] == "_" else ())]
 
 
 def _tokenize(package: str, item: Item, body: list[str], split: Callable[[str], list[str]]) -> str:
     title = Title.parse(item.title)
-    name, context = split(title.name), split(f"{package} {title.parent}")
+    name = split(title.name) + _compounds(title.name) + symbolic_words(title.name)
+    context = split(f"{package} {title.parent}") + _compounds(title.parent)
     summary = split(item.text[:SUMMARY_LENGTH_MAX].partition(". ")[0])
     length = 0.5 + 0.5 * len(body) / TYPICAL_WORDS
     frequencies = {each: count / length for each, count in Counter(map(stem, body)).items()}

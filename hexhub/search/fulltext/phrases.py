@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hexhub.search import query
-from hexhub.search.fulltext.entries import ARITY, WORD_LENGTH_MAX
+from hexhub.search.fulltext.entries import ARITY, WORD_LENGTH_MAX, symbolic_words
 from hexhub.search.text import split_words, stem
 
 KEYWORDS_MAX = 8
@@ -60,8 +60,9 @@ class Phrase:
 
     @classmethod
     def parse(cls, text: str) -> Phrase:
-        """Parse any text. It has no operators."""
-        words = [each[:WORD_LENGTH_MAX] for each in split_words(ARITY.sub("", text))]
+        """Parse any text. There is no query syntax."""
+        name = ARITY.sub("", text.strip())
+        words = symbolic_words(name) or [each[:WORD_LENGTH_MAX] for each in split_words(name)]
         keywords = [each for each in words if each not in STOP_WORDS] or words
         return cls(text.strip(), tuple(words), tuple(dict.fromkeys(keywords))[:KEYWORDS_MAX])
 

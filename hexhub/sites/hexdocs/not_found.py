@@ -103,6 +103,9 @@ def _describe(
         return "Documentation not cached", f"The hub cannot download it: {error}. {advice}"
     if found is None:
         return "No such documentation", "The package is private or does not exist."
+    if not found.versions and found.is_mirrored and upstream_targets.is_elixir(name):
+        text = f"The hub cannot list Elixir's versions. Name one, as in /docs/{name}/1.18.4/."
+        return GENERIC, text
     if not found.versions:
         text = "Package owners can publish documentation with “mix hex.publish docs”."
         text = "The hub's upstream does not provide it." if found.is_mirrored else text

@@ -25,6 +25,13 @@ ENTRIES = {
     "Retries - Jobs": "A job that fails runs again.",
     "Shop.delete_order/1": "Cannot be undone.",
     "Shop.order/1": "Returns an order.",
+    "Shop.GoogleOAuthClient": "Signs in.",
+    "Kernel.|>/2": "Pipes.",
+    "Kernel.../2": "Ranges.",
+    "Kernel.==/2": "Compares.",
+    "Kernel.===/2": "Compares strictly.",
+    "Shop.schema/2": "Defines fields.",
+    "Reflection - Shop": "Call __schema__(:fields).",
 }
 CORE = ("acme", "core")
 
@@ -64,6 +71,12 @@ def search(index):
         ("core gateway", "Shop.PaymentGateway"),
         ("unheard gateway", "Shop.PaymentGateway"),
         ("s3", "Shop.S3Client"),
+        ("oauth", "Shop.GoogleOAuthClient"),
+        ("|>", "Kernel.|>/2"),
+        ("..", "Kernel.../2"),
+        ("==/2", "Kernel.==/2"),
+        ("Kernel.===", "Kernel.===/2"),
+        ("__schema__", "Reflection - Shop"),
         ("cafe", "Shop.transaction/1"),
         ("retrying failed jobs", "Retries - Jobs"),
         ("remove an order", "Shop.delete_order/1"),

@@ -76,6 +76,7 @@ async def test_a_search_fetches_no_blocked_release(pair):
 async def test_an_anonymous_search_fetches_nothing(pair):
     page = await search_page(Browser(pair.hub), "q=kindling&packages=oak")
     assert f"{Gap.SIGN_IN.value}: oak" in page
+    assert "to search more documentation" in page
     assert f"{Gap.SIGN_IN.value}: oak" in await call_tool(pair.hub.nobody, package="oak")
     assert pair.between.total == 0
 
@@ -134,6 +135,7 @@ async def test_a_package_that_the_index_has_no_room_for_is_not_pending(pair, mon
 
 
 async def test_cached_docs_of_elixir_are_searchable(pair):
+    assert f"{Gap.ELIXIR.value}: ex_unit" in await call_tool(pair.mara, package="ex_unit")
     path = "/docs/ex_unit-1.18.0.tar.gz"
     pair.between.replayed[path] = docs_archive({"index.html": b"kindling"})
     assert (await pair.get(path)).status == 200

@@ -23,6 +23,7 @@ from hexhub.search.scope import Scope, ScopedPackage
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
+from hexhub.sites.shared.urls.upstream_targets import is_elixir
 
 FETCHES_MAX = 100
 """Downloads that one search starts. The next search starts the others."""
@@ -40,6 +41,7 @@ class Gap(Enum):
     FAILED = "Could not be fetched (search again in a minute)"
     SIGN_IN = "Not cached (sign in to fetch them)"
     BLOCKED = "Not fetched, because a rule blocks them"
+    ELIXIR = "Not cached (read a page of their documentation once, as at /docs/elixir/)"
     OFFLINE = "Not cached, and the mirror is offline (ask an administrator to import them)"
     NOT_INDEXED = "Could not be indexed (ask an administrator to check the log)"
     UNAVAILABLE = "No documentation that you can read"
@@ -135,6 +137,8 @@ class _ScopeLoader:
         mirror = self._call.hub.mirror
         if mirror is None or (PUBLIC, package.name) not in names:
             return Gap.UNAVAILABLE
+        if is_elixir(package.name):  # the upstream's list lacks these
+            return Gap.OFFLINE if mirror.upstream.settings.offline else Gap.ELIXIR
         # Without a list, every name gets the same reason, whether it is withheld or not.
         listed = await self._read_upstream_names()
         if listed is not None and (

@@ -112,12 +112,15 @@ async def _fetch_releases(mirror: Mirror, place: DocsTarget) -> Sequence[wire.Re
         return (await mirror.package(place.name))[1].releases
     if place.version:  # it needs no list, which comes from another host
         return await _elixir_releases(mirror, place.name, place.version)
+    # The applications share their versions, so a cached one replaces a list that is blocked.
+    cached = set().union(*map(mirror.cached.docs_versions, elixir_docs.APPLICATIONS))
     try:
-        await elixir_docs.fetch_list(mirror.verified)
-    except HubError:
-        if not mirror.cached.docs_versions(place.name):
+        async with asyncio.timeout(MENU_WAIT_S if cached else None):
+            await elixir_docs.fetch_list(mirror.verified)
+    except (HubError, TimeoutError):
+        if not cached:
             raise
-    return await _elixir_releases(mirror, place.name)
+    return await _elixir_releases(mirror, place.name, *cached)
 
 
 async def _cached_releases(mirror: Mirror, name: str) -> Iterable[wire.RegistryRelease]:

@@ -54,6 +54,7 @@ async def search(call: Call) -> StreamResponse:
         project_path=projects_json.page_path(lock) if lock else None,
         parameters=parameters,
         coverage=coverage,
+        sign_in=return_paths.sign_in_url(call) if coverage.gaps and call.actor.anonymous else None,
         searched=[
             f"{name} {version}" if repository == PUBLIC else f"{repository}/{name} {version}"
             for (repository, name), version in coverage.searched.items()

@@ -121,6 +121,8 @@ async def test_without_a_list_of_builds_elixir_defaults_to_a_cached_version(node
     assert (missing.status, hrefs(missing)[0]) == (404, "https://hexdocs.pm/elixir/Enum.html")
     for path in ("/docs/elixir/1.9.0/", "/docs/elixir/"):
         assert (await node.hub.nobody.get(path)).body.endswith(b"elixir 1.9.0")
+    assert b"Name one, as in /docs/elixir/" in missing.body
+    assert (await node.hub.nobody.get("/docs/logger/")).body.endswith(b"logger 1.9.0")
 
 
 async def test_only_documented_versions_are_offered(node):
