@@ -147,9 +147,15 @@ def _plain(target: Target) -> Recipe:
         *download, run = install_downloads(target)
         fetch += [*download, f"{{ {run} || echo 'The build will download the missing files.'; }}"]
     in_image = [MIX_IMAGE_FETCH if step == "mix deps.get" else step for step in fetch]
+    # In a project with a selector, Hex's commands would change the profile instead.
+    personal = ["export HUB_PROFILE=off"] if target.prefers_plain else []
     return Recipe(
-        laptop=[*_add_repositories(target, target.read_key), *mirror],
-        undo=[*undo, *(f"mix hex.repo remove {name}" for name in _private_names(target))],
+        laptop=[*personal, *_add_repositories(target, target.read_key), *mirror],
+        undo=[
+            *personal,
+            *undo,
+            *(f"mix hex.repo remove {name}" for name in _private_names(target)),
+        ],
         project=[f"export HUB_KEY={target.read_key}", *fetch],
         job=[*exports, *install, *add, *fetch],
         configure=add,

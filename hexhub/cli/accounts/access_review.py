@@ -28,7 +28,8 @@ def format_report(report: dict[str, Any]) -> str:
     role = ", hub administrator" if report["admin"] else ""
     parts = [f"{report['username']}: {report['state']}{role}"]
     if report["state"] != "active":
-        parts.append("Roles and personal keys give no access. The grants below still work.")
+        remaining = " The grants below still work." if report["grants"] else ""
+        parts.append(f"Roles and personal keys give no access.{remaining}")
     for section, (title, fields) in SECTIONS.items():
         rows = [tuple(_cell(field, row.get(field)) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)

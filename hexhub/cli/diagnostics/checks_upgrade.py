@@ -94,7 +94,9 @@ def check_schema(state: dict[str, Any]) -> Finding:
         return Finding("schema", "note", message)
     oldest = migration["oldest_release"]
     if not migration["pending"]:
-        message = f"{stored}, and no migration is pending; the oldest release that can open it is {oldest}"
+        message = f"{stored}, and no migration is pending"
+        if state.get("first_release") != __version__:  # a new hub has no release to return to
+            message += f"; the oldest release that can open it is {oldest}"
         return Finding("schema", "ok", message)
     pending = f"{stored}; the migration to schema {migration['target_schema']}"
     if not state["quorum"]:  # the other members may have migrated without this one

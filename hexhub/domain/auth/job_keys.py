@@ -72,8 +72,13 @@ def event_problem(row: Publisher, event: tuple[str, str] | None) -> str | None:
     """Why a publisher lets a job with this restricted event only fetch; None if it allows more."""
     if event is None or event in row.claims.items():
         return None
-    if event == MERGE_QUEUE and job_publishers.main_permission(row).domain == "project":
-        return None
+    if event == MERGE_QUEUE:
+        if job_publishers.main_permission(row).domain == "project":
+            return None
+        return (
+            "this job can only fetch, because its code is not merged yet; publish after the merge, "
+            "or accept that risk with a publisher that has the claim event_name=merge_group"
+        )
     name, value = event
     if not value:
         return (

@@ -146,16 +146,19 @@ def search(
         _require_known_owner(view, wanted)
     entries: list[HistoryEntry] = []
     position, cursor = _parse_cursor(after), None
+    repositories = set()
     for scanned, row in enumerate(_scan(view, accounts, wanted, position)):
         if len(entries) == size or scanned == SCANNED_MAX:
             cursor = "/".join(position)
             break
         position = _position(row)
+        repositories.add(row.repository.lower())
         if wanted.matches(row):
             entries.append(_entry(row))
     gaps = list(view.scan(DownloadGap))
     limits = list(_describe_limits(view, days, gaps, sees_all=accounts is None))
-    if "/" in wanted.package:
+    repository = wanted.package.lower().rpartition("/")[0]
+    if repository and (after or cursor or repositories - {repository}):
         limits.insert(0, MOVE_LIMIT)
     match = Match(
         sorted({f"{each.repository}/{each.package} {each.version}" for each in entries})[

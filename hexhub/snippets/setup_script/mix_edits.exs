@@ -48,8 +48,15 @@ defmodule HexHub.Edits do
 
   # 0.7.0 always loaded the configuration again, which discarded the values of runtime.exs.
   defp extend_alias(source, keys, step, ["loadconfig" | rest]) do
-    edited = String.replace(source, ~r/("deps\.get":\s*\[\s*)"loadconfig"/, "\\1" <> @first_step)
-    check_option(source, edited, keys, [step | rest])
+    old = ~r/("deps\.get":\s*\[\s*)"loadconfig"(,?\s*)/
+
+    # A teammate's saved script of 0.7.0 adds its step before the current one.
+    if source =~ ":hub_selected" do
+      check_option(source, String.replace(source, old, "\\1"), keys, rest)
+    else
+      edited = String.replace(source, old, "\\1" <> @first_step <> "\\2")
+      check_option(source, edited, keys, [step | rest])
+    end
   end
 
   defp extend_alias(source, keys, step, current) do

@@ -8,7 +8,8 @@ describe_selection(Projects, Dir) ->
                                      {_, Files} -> lists:join(", ", Files)
                                  end]),
     [Project || #{tool := mix, file := File} = Project <- Selecting,
-                has_old_selector(Project) orelse not has_marker(File)] == [] orelse
+                has_old_selector(Project) orelse not has_marker(File) orelse
+                    matches(code(File), "\"deps.get\":\\s*\\[\\s*\"loadconfig\"")] == [] orelse
         warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]).
 
 %% Behind an air gap, the environment selects the profile, and HUB_PROFILE=off skips the selector.

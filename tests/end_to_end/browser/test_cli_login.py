@@ -37,14 +37,12 @@ def enroll_and_approve(page, link):
     page.wait_for_url("**/oauth/device?**")
     page.click("main form button")
     expect(page.locator("input[name='scope:admin']")).to_be_disabled()
-    consent = page.url
-    page.click("a:has-text('Enable it')")
     page.click("button:has-text('Set up')")
     secret = page.locator("li code").first.inner_text().replace(" ", "")
     page.fill("input[name=code]", pyotp.TOTP(secret).now())
     page.click("button:has-text('Enable')")
     expect(page.locator("h1")).to_contain_text("is enabled")
-    page.goto(consent)
+    page.click("a:has-text('I saved these codes')")
     page.click("button[value=approve]")
     expect(page.locator("h1")).to_have_text("Device authorized")
 

@@ -56,6 +56,8 @@ def reload_settings(hub):
 
 def check_health(hub):
     hub.run("cluster status --wait")
+    hub.run("export")
+    hub.run("tables check")
     for node in hub.cluster:
         assert (
             hub.run("doctor", node).splitlines()[-1].startswith(f"No check failed on {node.name}.")

@@ -107,3 +107,16 @@ async def test_an_error_names_the_expected_form(scene):
     }.items():
         output = await scene.node(*arguments)
         assert (output.code, remedy in output.err) == (5, True), output
+
+
+async def test_only_a_package_with_downloads_elsewhere_may_have_moved(scene):
+    assert "was moved" not in (await scene.run("downloads --package acme/billing")).err
+    await scene.run("package move acme/billing zenith")
+    assert "was moved" in (await scene.run("downloads --package zenith/billing")).err
+
+
+async def test_a_pattern_for_packages_that_are_not_cached_yet_is_no_mistake(scene):
+    await scene.run("mirror add jason")
+    await scene.run("mirror evict jason")
+    assert (await scene.run("rules allow jas*")).err == ""
+    assert "matches no known package" in (await scene.run("rules allow jsa*")).err

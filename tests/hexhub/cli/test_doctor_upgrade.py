@@ -78,7 +78,8 @@ async def test_actions_are_printed_once_after_the_other_findings_until_they_are_
     await remove_a_name_that_exists_upstream(node)
     await put(node, Setting(name=settings.SCIM_TOKEN, value=b"without a creator"))
     output = await node("doctor")
-    others, names, grants = output.out.split("\n\n")
+    others, names, grants, *summary = output.out.split("\n\n")
+    assert [each[:15] for each in summary] == ([] if code else ["No check failed"])
     assert output.code == code
     assert "note  upgrade: outstanding actions: 2" in others
     assert "name clashes:" not in others

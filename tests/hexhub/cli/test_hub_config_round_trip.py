@@ -317,7 +317,7 @@ async def test_an_export_names_only_the_exclusions_in_use(hubs):
         await change()
         assert label in (await run(node, "export")).err
     printed = await run(node, "export --json")
-    assert "warning: the export omits this hub's signing key, accounts, " in printed.err
+    assert "note: the export omits this hub's signing key, accounts, " in printed.err
     assert list(json.loads(printed.out)) == ["organizations", "hooks"]
 
 

@@ -451,7 +451,9 @@ def test_every_route_that_removes_or_names_a_package_is_listed():
 
 
 def is_reported(output):
-    return output.code != 0 or "warning: " in output.err or "No member was removed" in output.out
+    # A key's rotation cannot be told from this mistake, so a note names the remaining key.
+    is_noted = "warning: " in output.err or "remains active" in output.err
+    return output.code != 0 or is_noted or "No member was removed" in output.out
 
 
 @pytest.mark.release

@@ -144,6 +144,13 @@ EDITS = {
         project(', aliases: ["deps.get": ["loadconfig", "deps.get"], a: ["loadconfig"]]'),
         f'[{ALIAS}, a: ["loadconfig"]]',
     ),
+    "alias that the script of 0.7.0 has extended again": (
+        "mix.exs",
+        project(
+            f', aliases: ["deps.get": ["loadconfig", {setup_script.LOAD_SELECTOR}, "deps.get"]]'
+        ),
+        f"[{ALIAS}]",
+    ),
     "library": (
         "mix.exs",
         module("@package []\ndef project, do: [app: :shop] ++ [] |> Keyword.put(:a, 1)").replace(

@@ -127,7 +127,7 @@ async def warn_of_exclusions(call: Call) -> None:
     labels = await table_scans.read_in_thread(call.hub.store, table_exports.list_used_exclusions)
     responses.prepend_message(
         call,
-        f"warning: the export omits this hub's {', '.join(labels)}. "
+        f"note: the export omits this hub's {', '.join(labels)}. "
         "To copy them to another hub, restore a backup",
     )
 

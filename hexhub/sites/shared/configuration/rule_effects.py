@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import fnmatch
 from collections.abc import Sequence
-from fnmatch import fnmatchcase
 
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
@@ -140,7 +140,7 @@ def _needs_own_rule(hub: Hub, rule: Rule, namesake: Target, planned: Sequence[Ru
     return not any(
         each.kind == rule.kind
         and each.requirement in (None, rule.requirement)
-        and fnmatchcase(namesake.name.lower(), each.pattern.lower())
+        and fnmatch.fnmatchcase(namesake.name.lower(), each.pattern.lower())
         for each in own
     )
 
@@ -154,7 +154,8 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
     if not rule.pattern.strip("*"):
         return match
     if not found.matched:
-        match.warn(f"{_title(rule)} matches no known package", found.suggestions)
+        if found.suggestions or not await _is_listed_upstream(hub, rule):
+            match.warn(f"{_title(rule)} matches no known package", found.suggestions)
     elif not targets:
         match.suggestions.append(str(found.matched[0]))
         match.warn(
@@ -184,6 +185,13 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
             names = abbreviate([str(each) for each in targets])
             match.warn(f"{_title(rule)} applies only to {names}", missed)
     return match
+
+
+async def _is_listed_upstream(hub: Hub, rule: Rule) -> bool:
+    """Whether a pattern matches a package that is not cached yet."""
+    mirror = hub.upstreams.mirror(rule.repository)
+    names = await mirror.names.cached_names() if mirror and "*" in rule.pattern else None
+    return bool(names and await asyncio.to_thread(fnmatch.filter, names, rule.pattern))
 
 
 async def _selected_versions(hub: Hub, rule: Rule, target: Target) -> list[str]:

@@ -189,7 +189,7 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
         await (hub.node.drain() if drained else hub.node.undrain())
     except OSError as error:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
-    structlog.get_logger().warning("node drained" if drained else "node undrained")
+    structlog.get_logger().info("node drained" if drained else "node undrained")
     return {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
 
 

@@ -187,7 +187,7 @@ def _laptop(target: Target, tool: str) -> list[Step]:
         public = "" if target.needs_key else "Without an account, add --public to its second line."
         notes = [sign_in, public, PROFILE_NOTE, *notes]
     elif lacks_key and target.needs_key:
-        notes.insert(0, "Replace KEY with an API key that can fetch.")
+        notes.insert(0, "Replace KEY with an API key of the fetch preset.")
     scope = "in each project" if _uses_profile(target, tool) else "on each machine"
     setup = _step(target, f"{tool}-laptop", f"Run once {scope}", *notes)
     if not setup.text:
@@ -220,7 +220,7 @@ def _ci(target: Target, tool: str) -> Step:
         target,
         f"{tool}-ci",
         "Run at the start of each job",
-        _key_note(target, "Store an API key that can fetch as the secret HUB_KEY."),
+        _key_note(target, "Store an API key of the fetch preset as the secret HUB_KEY."),
         "Outside GitHub Actions, repeat the env.sh line in each step that starts a new shell."
         if _uses_profile(target, tool)
         else "",
@@ -256,7 +256,7 @@ def _publish(target: Target, tool: str) -> list[Step]:
         target,
         f"{tool}-publish",
         _publish_title(target),
-        "Replace KEY with an API key that has write permission."
+        "Replace KEY with an API key of the publish-only preset."
         if target.publish_key == snippets.KEY_PLACEHOLDER
         else "The command contains your new API key.",
         "" if target.private else "Everyone who can read this hub can download the source code.",

@@ -70,11 +70,20 @@ async def change(call: Call) -> StreamResponse:
         withdraw = invitations.withdraw
         await call.hub.store.transact(withdraw, call.origin, found.name, address, call.now)
         return pages.redirect(f"/orgs/{found.name}/invitations")
-    addresses = list(dict.fromkeys(re.findall(r"[^\s,;<>]+", address.lower())))
+    addresses = _split_addresses(address)
     if not 0 < len(addresses) <= ADDRESSES_MAX:
         errors = {"email": f"Enter 1 to {ADDRESSES_MAX} email addresses."}
         return await _page(call, found, errors=errors, status=422)
     return await _invite_all(call, found, addresses)
+
+
+def _split_addresses(text: str) -> list[str]:
+    """Also accept a list from an email client, with entries such as `Nora Lee <nora@example.org>`."""
+    found: list[str] = []
+    for entry in re.split("[,;]", re.sub('"[^"@]{0,200}"', " ", text.lower())):
+        words = re.findall(r"[^\s<>]+", entry)
+        found += (each for each in words if "@" in each or "<" not in entry)
+    return list(dict.fromkeys(found))
 
 
 async def _invite_all(call: Call, found: Organization, addresses: list[str]) -> Response:

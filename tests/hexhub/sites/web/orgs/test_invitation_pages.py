@@ -133,7 +133,7 @@ async def test_several_addresses_are_invited_and_a_refused_one_remains_in_the_fo
     browser, path = Browser(hub), "/orgs/acme/invitations"
     await browser.sign_in("mara", PASSWORD)
     assert f'href="{path}"' in (await browser.get("/orgs/acme")).text
-    typed = "a@example.org, B@example.org;a@example.org typo <c@example.org>"
+    typed = 'A Lee <a@example.org>, B@example.org;a@example.org typo, "Lee, C" <c@example.org>'
     page = await browser.send(path, path, email=typed, role="write")
     assert [row.address for row in pending(hub)] == [f"{each}@example.org" for each in "abc"]
     assert (page.status, page.text.count("/invitation?key=")) == (422, 3)
