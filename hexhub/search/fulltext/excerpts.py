@@ -19,6 +19,7 @@ class Excerpts:
     def __init__(self, phrase: Phrase) -> None:
         self._stems = {stem(word) for word in phrase.keywords}
         self._prefix = phrase.keywords[-1]
+        self._initials = tuple(word[0] for word in phrase.keywords)
         self._matches = cache(self._has_keyword)
 
     def build(self, text: str) -> tuple[str, ...]:
@@ -40,6 +41,9 @@ class Excerpts:
         return (*pieces, shown[end:])
 
     def _has_keyword(self, identifier: str) -> bool:
+        is_word = identifier.isascii() and identifier.isalpha() and identifier.islower()
+        if is_word and not identifier.startswith(self._initials):
+            return False  # most of the text, which is not worth splitting and stemming
         return any(
             word.startswith(self._prefix) or stem(word) in self._stems
             for word in identifier_words(identifier)

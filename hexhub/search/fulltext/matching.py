@@ -144,8 +144,9 @@ def _combine(postings: Postings, phrase: Phrase, terms: list[_Term]) -> Scores:
         share = rarity / sum(rarities)
         for entry in term.scores.keys() & scores.keys():
             scores[entry] += share * term.scores[entry]
+        estimate = share * LEVEL_WEIGHTS[term.unread_levels // 2]
         for entry in complete.difference(term.scores):
-            scores[entry] += share * LEVEL_WEIGHTS[term.unread_levels // 2]
+            scores[entry] += estimate
     return scores
 
 
