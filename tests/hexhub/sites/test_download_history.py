@@ -219,10 +219,14 @@ async def test_a_filter_that_cannot_match_is_refused(hub):
 
 
 async def test_a_result_for_one_repository_states_that_it_omits_a_move(hub):
-    await hub.user("mara", password=PASSWORD)
+    mara = await hub.user("mara", password=PASSWORD)
+    await mara.publish(package("acorn"))
+    await download(mara, ACORN)
+    await hub.hub.download_history.flush()
     browser = await sign_in(hub, "mara")
-    assert "was moved" in (await browser.get(f"{PAGE}?package=acme/core")).text
-    assert "was moved" not in (await browser.get(f"{PAGE}?package=core")).text
+    assert "was moved" in (await browser.get(f"{PAGE}?package=acme/acorn")).text
+    for complete in ("acorn", "hexpm/acorn"):
+        assert "was moved" not in (await browser.get(f"{PAGE}?package={complete}")).text
 
 
 @pytest.mark.release

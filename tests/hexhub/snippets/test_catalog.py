@@ -167,7 +167,9 @@ def test_the_plain_setup_runs_no_script_and_uses_only_an_open_mirror(name):
     text = render(name, PLAIN)
     assert "hex.repo add acme" in text
     assert f"mirror_url {PLAIN.url}" in text
-    assert not re.search("hexhub-setup|HUB_PROFILE", text)
+    assert "hexhub-setup" not in text
+    # Only a laptop runs the commands in an arbitrary directory, which may have a selector.
+    assert ("HUB_PROFILE" in text) == (name == "mix-laptop")
     for setting in ("has_upstream", "anonymous_mirror"):
         assert not re.search("mirror_url|HEX_CDN", render(name, replace(PLAIN, **{setting: False})))
 
