@@ -268,10 +268,14 @@ async def _select_key(call: Call, user: str | None, org: str | None, text: str) 
 @Spec(returns=({"key": KEY}, MATCH), may_be_empty=("org",))
 async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
     """Revoke a key by its name or ID. `suggestions` names its namesakes that still work."""
-    found = await _select_key(call, user, org, call.path["name"])
-    key = await call.hub.store.transact(
-        keys.revoke, operator_origin(call), found.owner, found.name, call.now
-    )
+    name = call.path["name"]
+    if key_identity(name):
+        found = await _select_key(call, user, org, name)
+        owner, name = found.owner, found.name
+    else:
+        with call.hub.store.view() as view:
+            owner = _owner(view, user, org)
+    key = await call.hub.store.transact(keys.revoke, operator_origin(call), owner, name, call.now)
     match = await key_warnings.describe_revocation(call.hub, key)
     with call.hub.store.view() as view:
         return {"key": _key(view, key)} | asdict(match)
