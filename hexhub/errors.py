@@ -167,6 +167,10 @@ class ReportedSignatureFailure(SignatureFailure):
 class RefusedByRule(Forbidden):
     """A release that a rule blocks (403); the text names the rule."""
 
+    def __init__(self, message: str, rule_kind: str) -> None:
+        super().__init__(message)
+        self.rule_kind = rule_kind
+
 
 class StorageFull(Unavailable):
     """The storage backend has no space for an object (503)."""

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 
 from cluster import Change
 from hexhub.domain.rules import release_rules
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import RefusedByRule
-from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.configuration.rule_names import cite
 from hexhub.schema import Advisory, Rule
 
 if TYPE_CHECKING:
@@ -41,12 +42,13 @@ class ActiveRules:
         return known
 
     def enforce(self, name: str, version: str, verdict: Verdict) -> None:
-        """Count a download that a verdict blocks, and raise RefusedByRule."""
+        """Raise RefusedByRule if a verdict blocks a download."""
         if verdict.refused:
             assert verdict.rule is not None
-            self.refused[verdict.rule.kind] += 1
-            rule = display_name(verdict.rule.id)
-            raise RefusedByRule(f"{name} {version} is blocked by the rule '{rule}': {verdict.why}")
+            rule = cite(verdict.rule.id, verdict.why)
+            raise RefusedByRule(
+                f"{name} {version} is blocked by the rule {rule}", verdict.rule.kind
+            )
 
     def _changed(self, change: Change) -> None:
         if change.keys is None or any(record in (Rule, Advisory) for record, _ in change.keys):

@@ -72,6 +72,8 @@ class Call:
     """The page to show when this request fails with an unexpected error."""
     message: str | None = None
     """A text for Hex to print, sent as `x-hex-message`."""
+    refusal: str | None = None
+    """Why an entry or a tarball was not served. Some clients receive a refusal with status 200."""
 
     def parameter(self, name: str) -> object:
         """A value from path, body or query, in this order; None when absent."""

@@ -235,6 +235,7 @@ class Dispatcher:
             actor.key_name,
             call.rejected_key,
             identity_of(actor),
+            call.refusal,
         )
 
 

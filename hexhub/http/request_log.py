@@ -73,6 +73,7 @@ class RequestLog:
         key: str | None = None,
         rejected_key: str | None = None,
         credential: str | None = None,
+        refusal: str | None = None,
     ) -> None:
         """Log a request that a handler served."""
         if self.enabled:
@@ -80,7 +81,8 @@ class RequestLog:
             trace = f', "trace_id": {quote(trace_id)}' if trace_id else ""
             fields = self.fields(method, route, target, status)
             rejected = f', "rejected_key": {quote(rejected_key)}' if rejected_key else ""
-            optional = credential_fields(key, credential) + rejected + trace
+            refused = f', "refusal": {quote(refusal)}' if refusal else ""
+            optional = credential_fields(key, credential) + rejected + refused + trace
             self.add((request_id, fields, seconds, actor, ip, optional, time.monotonic()))
 
     def _add_through_logger(self, record: Record) -> None:

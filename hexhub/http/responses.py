@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import re
+import unicodedata
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -248,6 +249,7 @@ def empty(status: int = 204, *, headers: Mapping[str, str] | None = None) -> Res
 
 def quoted_message(text: str, level: str = "warn") -> str:
     """A value for `x-hex-message`, in the quotes that Hex looks for."""
+    text = unicodedata.normalize("NFKD", text)  # an accented letter retains its base
     return '"' + re.sub(r'[^ -~]|["\\]', "", text) + f'";level={level}'
 
 

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from prometheus_client import (
     CollectorRegistry,
+    Counter,
     Gauge,
     Metric,
     ProcessCollector,
@@ -154,6 +155,12 @@ class Metrics:
         Gauge(
             "hexhub_http_requests_in_flight", "Requests in progress.", registry=self.registry
         ).set_function(lambda: self.in_flight)
+        self.refusals = Counter(
+            "hexhub_repository_refusals",
+            "Requests for registry entries and tarballs that were not served, by cause.",
+            ("kind",),
+            registry=self.registry,
+        )
         self.processes = ReaderCollector()
         self.registry.register(self.processes)
         self.node = NodeCollector()

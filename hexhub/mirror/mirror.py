@@ -21,8 +21,9 @@ import structlog
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
-from hexhub.domain.rules.known_package import State
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.known_package import KnownPackage, State
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -52,6 +53,7 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
+from hexhub.mirror.transparent_use import TransparentUse
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
@@ -116,6 +118,7 @@ class Mirror:
         self.offline = OfflineRegistry(upstream, files, self.names)
         self.imports = CacheImport(files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.copies, self.releases, self.names)
+        self.transparent_use = TransparentUse(store, clock, upstream.name)
         self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0
@@ -183,7 +186,12 @@ class Mirror:
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
-        release = await self._tarballs.resolve(name, version, self.rules)
+        try:
+            release = await self._tarballs.resolve(name, version, self.rules)
+        except (Unavailable, BadUpstreamResponse):
+            if self.rules.applicable(name, version).deny:  # this verdict needs no entry
+                await self.verdicts.require_allowed(KnownPackage(name), version)
+            raise
         until = await self._tarballs.decide(release)
         try:
             return await self._tarballs.fetch(release, until)
@@ -375,6 +383,7 @@ class Mirror:
         await self.mirrored.save_records()
         await self.copies.load_marks()
         await self.facts.flush()
+        await self.transparent_use.save()
         if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()
 

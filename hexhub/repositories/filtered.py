@@ -14,7 +14,8 @@ from cachetools import LRUCache
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
 from hexhub.domain.catalog import hosted_verdicts, registry
-from hexhub.domain.rules.release_rules import ALLOWED, Blocked, RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
 from hexhub.errors import NotFound
 from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource, signing

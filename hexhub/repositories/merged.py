@@ -25,7 +25,7 @@ from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import offline
 from hexhub.mirror.signatures.list_entries import ListEntries
-from hexhub.repositories import SignedResource, signing
+from hexhub.repositories import SignedResource, list_filter, signing
 from hexhub.repositories.blocked_releases import (
     DEPENDENCY_NOT_CACHED,
     LICENSE_UNAVAILABLE,
@@ -169,8 +169,7 @@ class MergedRepository:
             merged = entries.to_dict()
             for name in hidden:
                 merged.pop(name, None)
-            if rules.rules:
-                merged = rules.filter_index(path, merged)
+            merged = list_filter.remove_denied(rules, path, merged)
             if path == "names" and self._own:
                 with self._mirror.store.view() as view:
                     _raise_dates(merged, upstream_names.last_hosted_dates(view, yields))

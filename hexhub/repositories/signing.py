@@ -15,7 +15,7 @@ from cachetools import LRUCache
 
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import RefusedByRule
-from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.configuration.rule_names import cite
 from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource
 
@@ -58,10 +58,12 @@ def remove_blocked(package: wire.RegistryPackage, blocked: Blocked) -> wire.Regi
     left = tuple(release for release in package.releases if release.version not in blocked)
     refused = list(blocked.values())
     if refused and not left:
-        rule = refused[-1].rule
+        newest = refused[-1]
+        assert newest.rule is not None
         raise RefusedByRule(
             f"every release of {package.name} is blocked, the newest by the rule "
-            f"'{display_name(rule.id) if rule else '?'}': {refused[-1].why}"
+            f"{cite(newest.rule.id, newest.why)}",
+            newest.rule.kind,
         )
     return replace(package, releases=left)
 

@@ -62,7 +62,7 @@ class Quota(Record, kw_only=True):
 class Rule(Record, kw_only=True):
     """A rule that allows or blocks releases.
 
-    `kind` is `allow`, `deny`, `cooldown`, `retired`, `advisory` or `licence`. `pattern` is a
+    `kind` is in `rule_names.NAMED`, or `cooldown`, `retired`, `advisory` or `licence`. `pattern` is a
     package name with `*` wildcards, and `requirement` limits the rule to some versions. `value` is
     the cooldown in seconds, the minimum advisory severity, or `deny` or `allow` and a license.
     """
@@ -73,4 +73,5 @@ class Rule(Record, kw_only=True):
     pattern: str = "*"
     requirement: str | None = None
     value: str | None = None
+    reason: str | None = None
     created_at: datetime

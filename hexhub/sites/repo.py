@@ -27,7 +27,7 @@ from hexhub.schema import PUBLIC, Policy
 from hexhub.sites import repo_mirror, repo_refusals
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import archives
+from hexhub.sites.shared.content import archives, refusals
 
 READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
@@ -61,12 +61,24 @@ async def _serve_reader(call: Call, handler: Handler) -> StreamResponse:
     try:
         if (upstream := call.hub.upstreams.get(archives.repository(call))) is not None:
             path = call.route.pattern.partition("{repository}/")[2].format_map(call.path)
-            return await repo_mirror.serve_named(call, upstream.mirror, path)
-        return await handler(call)
+            response = await repo_mirror.serve_named(call, upstream.mirror, path)
+        else:
+            response = await handler(call)
     except HubError as error:
-        if (response := await repo_refusals.replace_cached_copy(call, error)) is None:
+        if (wanted := _entry_or_tarball(call)) is None:
             raise
-        return response
+        refusal = await refusals.report(call, wanted, error)
+        return await repo_refusals.encode(call, wanted, refusal, error)
+    if "name" in call.path and (denials := refusals.describe_denials(call, call.path["name"])):
+        repo_refusals.announce(call, response, denials)
+    return response
+
+
+def _entry_or_tarball(call: Call) -> resource_path.Resource | None:
+    if "name" in call.path:
+        return resource_path.parse(f"packages/{call.path['name']}")
+    is_tarball = call.route.pattern.endswith("/tarballs/{file}")
+    return resource_path.parse(f"tarballs/{call.path['file']}") if is_tarball else None
 
 
 def _docs_url_for_browser(call: Call) -> str | None:
@@ -152,10 +164,9 @@ async def registry(call: Call) -> StreamResponse:
             return await repo_mirror.serve_merged(call, mirror, path, archives.cache_scope(call))
         return await repo_mirror.serve_transparent(call, mirror, path, archives.cache_scope(call))
     archives.allow_caching(call, name or "")
-    with repo_mirror.report_refusals(call):
-        signed = await visibility.registry_resource(
-            call.hub, archives.viewer(call), archives.repository(call), path
-        )
+    signed = await visibility.registry_resource(
+        call.hub, archives.viewer(call), archives.repository(call), path
+    )
     if call.cache_terms is not None and signed.until is not None:
         call.cache_terms = msgspec.structs.replace(call.cache_terms, until=signed.until.timestamp())
     headers = {

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import UPSTREAM_LISTS, Stamp
-from hexhub.errors import NotFound, NotLicensed, RefusedByRule
+from hexhub.errors import NotFound
 from hexhub.formats.repository import resource_path
-from hexhub.http import blobs, download_history, responses
+from hexhub.http import blobs, client_workarounds, download_history, responses
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
@@ -29,7 +28,8 @@ from hexhub.storage.backends import layers_of
 OCTETS = "application/octet-stream"
 REVALIDATE = "max-age=0, must-revalidate"
 FOR_A_MINUTE = "max-age=60"
-FOR_A_WEEK = "max-age=604800"
+FOR_TEN_MINUTES = "max-age=600"
+"""For tarballs: a shared cache must not outlast a first rule or a removal for long."""
 FOR_AN_HOUR = "max-age=3600"
 SHORT_TTL_S = 1.0
 """Lifetime of a cached response that is stale, or depends on many files, as lists do."""
@@ -61,6 +61,8 @@ def _etag_suffix(headers: dict[str, str]) -> str:
 
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
+    if client_workarounds.is_hex(call.user_agent):
+        mirror.transparent_use.record()
     stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
     return await _serve(call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp)
 
@@ -80,8 +82,7 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
-        with report_refusals(call):
-            found = await merged.package(_name(path))
+        found = await merged.package(_name(path))
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _record_response(call, mirror, found.copy, stamp)
@@ -114,16 +115,15 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
     """A tarball of the upstream, byte for byte."""
     wanted = _archive(path)
     # With rules, downstream caches must revalidate so that a new rule takes effect.
-    age = REVALIDATE if mirror.rules.rules else FOR_A_WEEK
-    with report_refusals(call):
-        response = await _serve(
-            call,
-            mirror,
-            lambda: mirror.tarball(wanted.name, wanted.version),
-            scope,
-            age,
-            _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
-        )
+    age = REVALIDATE if mirror.rules.rules else FOR_TEN_MINUTES
+    response = await _serve(
+        call,
+        mirror,
+        lambda: mirror.tarball(wanted.name, wanted.version),
+        scope,
+        age,
+        _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
+    )
     download_history.record_tarball(
         call, response, mirror.upstream.name, wanted.name, wanted.version, mirrored=True
     )
@@ -224,16 +224,6 @@ async def _serve_blob(
     )
     response.headers.extend(copy.headers)
     return response
-
-
-@contextmanager
-def report_refusals(call: Call) -> Iterator[None]:
-    """Report a refusal by a release rule or a vendor to the client in `x-hex-message`."""
-    try:
-        yield
-    except (RefusedByRule, NotLicensed) as error:
-        call.message = responses.quoted_message(str(error))
-        raise
 
 
 def _name(path: str) -> str:

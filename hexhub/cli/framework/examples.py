@@ -100,7 +100,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "retention run": ("acme --dry-run",),
     "retention set": ("acme --keep 10 --keep-days 30 --dry-run",),
     "rules advisory": ("high",),
-    "rules allow": ("'phoenix*'",),
+    "rules allow": ("jason --version '== 1.4.5' --despite cooldown", "'phoenix*' --despite deny"),
     "rules cooldown": ("7d",),
     "rules deny": ("plug --version '< 1.4.0'",),
     "rules explain": ("plug 1.3.0",),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,14 @@ from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
-from hexhub.formats.configuration.rule_names import display_name, format_age, stored_id
+from hexhub.formats.configuration.rule_names import (
+    ALLOWING,
+    NARROW,
+    cite,
+    display_name,
+    format_age,
+    stored_id,
+)
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal
 
@@ -36,26 +43,35 @@ def rules_list(options: Options, as_json: bool) -> None:
     """List the rules of every repository."""
     value = options.request("GET", "/rules")
     rows = [
-        (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
+        [row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16]]
         for row in value
     ]
-    text = format_table(rows, ("REPOSITORY", "RULE", "VALUE", "SINCE")) if rows else "no rules"
-    show(value, as_json, text)
+    titles = ["REPOSITORY", "RULE", "VALUE", "SINCE"]
+    if any(row.get("reason") for row in value):
+        titles.append("REASON")
+        rows = [[*cells, row["reason"] or ""] for cells, row in zip(rows, value, strict=True)]
+    show(value, as_json, format_table(rows, titles) if rows else "no rules")
 
 
 def _value(rule: dict[str, Any]) -> str:
     return format_age(rule["value"]) if rule["kind"] == "cooldown" else rule["value"] or ""
 
 
-def _add(options: Options, as_json: bool, **values: object) -> None:
-    value = options.request("POST", "/rules", body=values)
+def _add(options: Options, *, as_json: bool, reason: str | None, **values: object) -> None:
+    value = options.request("POST", "/rules", body=values | ({"reason": reason} if reason else {}))
+    if reason and "reason" not in value:
+        value.setdefault("warnings", []).append(f"The reason was not stored: {UPGRADE_ADVICE}.")
     show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
     if not as_json:  # on stderr, because scripts read the line above
         for release in value.get("matched", ()):
-            verb = "allows" if value["kind"] == "allow" else "blocks"
+            verb = "allows" if value["kind"] in ALLOWING else "blocks"
             click.echo(for_terminal(f"  {verb} {release}"), err=True)
         if value.get("matched") and not value.get("matched_all", True):
             click.echo("  and possibly more", err=True)
+        if value["kind"] == "allow":
+            click.echo(
+                "  overrides later advisories too; --despite lifts only one kind of rule", err=True
+            )
 
 
 def _of(repository: str) -> str:
@@ -76,80 +92,65 @@ package_option = click.option(
 )
 
 
+def rule_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options of every command that adds a rule."""
+    reason_option = click.option(
+        "--reason", metavar="TEXT", help="Shown to everyone who can fetch from the repository."
+    )
+    return repository_option(reason_option(as_json(click.pass_obj(command))))
+
+
 @rules.command("allow")
 @click.argument("pattern")
+@click.option(
+    "--despite",
+    type=click.Choice(list(NARROW)),
+    help="Lift only the cooldown, or only less specific deny rules.",
+)
 @version_option
-@repository_option
-@as_json
-@click.pass_obj
-def rules_allow(
-    options: Options, pattern: str, requirement: str | None, repository: str | None, as_json: bool
-) -> None:
-    """Allow releases, overriding less specific rules."""
-    _add(
-        options,
-        as_json,
-        repository=repository,
-        kind="allow",
-        pattern=pattern,
-        requirement=requirement,
-    )
+@rule_options
+def rules_allow(options: Options, despite: str | None, **values: Any) -> None:
+    """Exempt releases from the cooldown, or add them to an allowlist.
+
+    Without --despite, the rule overrides less specific deny rules, and every cooldown, advisory,
+    retirement and license rule.
+    """
+    _add(options, kind=NARROW[despite] if despite else "allow", **values)
 
 
 @rules.command("deny")
 @click.argument("pattern")
 @version_option
-@repository_option
-@as_json
-@click.pass_obj
-def rules_deny(
-    options: Options, pattern: str, requirement: str | None, repository: str | None, as_json: bool
-) -> None:
+@rule_options
+def rules_deny(options: Options, **values: Any) -> None:
     """Block releases. Deny '*' to use an allowlist."""
-    _add(
-        options,
-        as_json,
-        repository=repository,
-        kind="deny",
-        pattern=pattern,
-        requirement=requirement,
-    )
+    _add(options, kind="deny", **values)
 
 
 @rules.command("cooldown")
 @click.argument("age")
 @package_option
-@repository_option
-@as_json
-@click.pass_obj
-def rules_cooldown(
-    options: Options, age: str, pattern: str, repository: str | None, as_json: bool
-) -> None:
+@rule_options
+def rules_cooldown(options: Options, age: str, **values: Any) -> None:
     """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
-    _add(options, as_json, repository=repository, kind="cooldown", pattern=pattern, value=age)
+    _add(options, kind="cooldown", value=age, **values)
 
 
 @rules.command("retired")
 @package_option
-@repository_option
-@as_json
-@click.pass_obj
-def rules_retired(options: Options, pattern: str, repository: str | None, as_json: bool) -> None:
+@rule_options
+def rules_retired(options: Options, **values: Any) -> None:
     """Block releases that were retired for security."""
-    _add(options, as_json, repository=repository, kind="retired", pattern=pattern)
+    _add(options, kind="retired", **values)
 
 
 @rules.command("advisory")
 @click.argument("severity")
 @package_option
-@repository_option
-@as_json
-@click.pass_obj
-def rules_advisory(
-    options: Options, severity: str, pattern: str, repository: str | None, as_json: bool
-) -> None:
+@rule_options
+def rules_advisory(options: Options, severity: str, **values: Any) -> None:
     """Block releases with an advisory of this severity or higher: low, medium, high, critical."""
-    _add(options, as_json, repository=repository, kind="advisory", pattern=pattern, value=severity)
+    _add(options, kind="advisory", value=severity, **values)
 
 
 @rules.group("license")
@@ -165,38 +166,23 @@ def licence() -> None:
 @licence.command("deny")
 @click.argument("licence", metavar="LICENSE")
 @package_option
-@repository_option
-@as_json
-@click.pass_obj
-def licence_deny(
-    options: Options, licence: str, pattern: str, repository: str | None, as_json: bool
-) -> None:
+@rule_options
+def licence_deny(options: Options, licence: str, **values: Any) -> None:
     """Block releases under a license. Deny '*' to use an allowlist."""
-    _add_licence(options, as_json, "deny", licence, pattern, repository)
+    _add(options, kind="licence", value=f"deny {licence}", **values)
 
 
 @licence.command("allow")
 @click.argument("licence", metavar="LICENSE")
 @package_option
-@repository_option
-@as_json
-@click.pass_obj
-def licence_allow(
-    options: Options, licence: str, pattern: str, repository: str | None, as_json: bool
-) -> None:
+@rule_options
+def licence_allow(options: Options, licence: str, **values: Any) -> None:
     """Allow a license, overriding less specific license rules."""
-    _add_licence(options, as_json, "allow", licence, pattern, repository)
+    _add(options, kind="licence", value=f"allow {licence}", **values)
 
 
 # The spelling of 0.1.0.
 rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, hidden=True))
-
-
-def _add_licence(
-    options: Options, as_json: bool, action: str, licence: str, pattern: str, repository: str | None
-) -> None:
-    value = f"{action} {licence}"
-    _add(options, as_json, repository=repository, kind="licence", pattern=pattern, value=value)
 
 
 @rules.command("remove")
@@ -218,7 +204,7 @@ def rules_remove(options: Options, rule: str, repository: str | None, as_json: b
 
 def _verdict(value: dict[str, Any]) -> str:
     if value["refused"]:
-        return f"refused by '{display_name(value['rule'])}': {value['why']}"
+        return f"refused by {cite(value['rule'], value['why'])}"
     return "passes, but the upstream removed it" if value.get("removed") else "passes"
 
 

@@ -8,7 +8,8 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import evaluation
-from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict, for_repository
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Blocked, Verdict, for_repository
 from hexhub.formats.repository import registry as wire
 from hexhub.schema import PUBLIC, Package
 

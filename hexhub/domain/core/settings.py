@@ -15,6 +15,8 @@ UNATTENDED = "unattended"
 """The names already reported as having no active administrator (domain/accounts/missing_admins.py)."""
 FORMER_UPSTREAMS = "former_upstreams"
 """The lowercase names of removed upstreams, separated by spaces."""
+TRANSPARENT_USE = "transparent_use"
+"""The last day on which mix fetched each upstream's own registry (mirror/transparent_use.py)."""
 
 
 def get(view: View, name: str) -> bytes | None:

@@ -31,7 +31,14 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing import config_values
 from hexhub.domain.trusted_publishing.issuers import GITHUB
 from hexhub.errors import Invalid
-from hexhub.formats.configuration.hub_config_file import HubFile, Organization, Package, Publishing
+from hexhub.formats.configuration.hub_config_file import (
+    HubFile,
+    Organization,
+    Package,
+    Publishing,
+    rule_entry,
+    rule_line,
+)
 from hexhub.schema import PUBLIC, AppliedPart, Hook, NamedUpstream
 
 CHANGES_MAX = 500
@@ -75,9 +82,10 @@ def export_config(view: View) -> HubFile:
         of[name]["quota"] = quota
     for (name, _), rule in existing["rule"]:
         if view.get(NamedUpstream, name) is None:
-            of[name].setdefault("rules", []).append(rule)
+            of[name].setdefault("rules", []).append(rule_entry(rule))
         else:
-            of[PUBLIC].setdefault("rules", []).append(rule.replace("deny ", f"deny {name}/", 1))
+            qualified = rule.replace("deny ", f"deny {name}/", 1)
+            of[PUBLIC].setdefault("rules", []).append(rule_entry(qualified))
     for (name, policy), value in existing["policy"]:
         of[name].setdefault("policies", {})[policy] = value
     for (name, package, _), value in existing["publisher"]:
@@ -195,7 +203,7 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
         yield "seats", (name,), of.seats
     if of.quota is not None:
         yield "quota", (name,), config_items.to_builtins(of.quota)
-    for line in of.rules or ():
+    for line in map(rule_line, of.rules or ()):
         rule = release_rules.parse_rule(line, now, None if name == PUBLIC else name)
         yield "rule", (rule.repository, rule.id), release_rules.format_rule(rule)
     for policy, value in (of.policies or {}).items():

@@ -154,6 +154,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.StagedResult,
         "first_release",
         "keys_told_until",
+        "transparent_use",
         "unattended",
     ),
     "the state of jobs, applies, storage and backups": (

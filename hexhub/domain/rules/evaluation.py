@@ -1,8 +1,6 @@
 """Turns the facts of a release and a repository's rules into a verdict.
 
-The most specific matching `allow` or `deny` rule wins, and `deny` wins a tie. A winning `allow`
-also overrides cooldown, retired, advisory and license rules. Evaluation fails closed when data is
-missing or contradicted.
+Evaluation fails closed when data is missing or contradicted.
 
 Only the two owners of facts call this module: `domain.catalog.hosted_verdicts` and
 `mirror.releases.verdicts`.
@@ -10,10 +8,13 @@ Only the two owners of facts call this module: `domain.catalog.hosted_verdicts` 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from hexhub.domain.rules import license_rules
-from hexhub.domain.rules.release_rules import ALLOWED, SEVERITIES, RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import ALLOWED, SEVERITIES, Verdict
 from hexhub.formats.configuration import rule_names
 from hexhub.formats.repository.registry_values import (
     Advisory,
@@ -54,9 +55,21 @@ def _decide(
     release: RegistryRelease | None,
     now: datetime,
 ) -> Verdict:
-    if (decisive := rules.decisive(name, version)) is not None:
-        return Verdict(decisive.kind == "deny", decisive, f"{decisive.id} matches")
-    matching = rules.automatic(name)
+    applicable = rules.applicable(name, version)
+    found = _apply_automatic(applicable.automatic, package, release, now)
+    if not found.refused and (named := applicable.deny or applicable.grant):
+        found = Verdict(named is applicable.deny, named, rule_names.describe_match(named.id))
+    if found.rule is None or found.rule.reason is None:
+        return found
+    return replace(found, why=rule_names.with_reason(found.why, found.rule.reason))
+
+
+def _apply_automatic(
+    matching: Sequence[Rule],
+    package: RegistryPackage | None,
+    release: RegistryRelease | None,
+    now: datetime,
+) -> Verdict:
     if not matching:
         return ALLOWED
     if package is None or release is None:

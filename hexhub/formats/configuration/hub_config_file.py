@@ -13,6 +13,7 @@ import msgspec
 from msgspec import inspect
 
 from hexhub.errors import Malformed
+from hexhub.formats.configuration.rule_names import REASON_SEPARATOR
 from hexhub.formats.text.spelling import suggestion
 
 UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
@@ -129,13 +130,31 @@ class AcceptedAdvisory(Part, kw_only=True):
     expires_on: str
 
 
+class Rule(Part, kw_only=True):
+    """A rule with a reason, which everyone who can fetch from its repository can read."""
+
+    rule: str
+    reason: str | None = None
+
+
+def rule_line(entry: str | Rule) -> str:
+    """Return an entry of `rules` as a one-line rule."""
+    return entry if isinstance(entry, str) else entry.rule + REASON_SEPARATOR + (entry.reason or "")
+
+
+def rule_entry(line: str) -> str | dict[str, str]:
+    """Return a one-line rule as an entry of `rules`."""
+    rule, _, reason = line.partition(REASON_SEPARATOR)
+    return {"rule": rule, "reason": reason} if reason else rule
+
+
 class Organization(Part, kw_only=True):
     """An organization and its repository. `members` maps usernames to roles."""
 
     members: dict[str, Role] | None = None
     seats: int | None = None
     quota: Quota | None = None
-    rules: list[str] | None = None
+    rules: list[str | Rule] | None = None
     policies: dict[str, dict[str, Any]] | None = None
     publishers: dict[str, list[Publisher]] | None = None
     accepted_advisories: list[AcceptedAdvisory] | None = None
@@ -183,7 +202,7 @@ class HubFile(Part, kw_only=True):
     removed_issuers: list[str] | None = None
     groups: dict[str, list[str]] | None = None
     publishers: dict[str, list[Publisher]] | None = None
-    rules: list[str] | None = None
+    rules: list[str | Rule] | None = None
     quota: Quota | None = None
     packages: dict[str, Package] | None = None
     allowed_names: dict[str, Winner] | None = None
@@ -310,16 +329,18 @@ class _Reader:
                 given = msgspec.structs.replace(item, value=item.value.removesuffix("d"))
             found[name] = self.value(given, fields[name].type)
             if name == "rules" and found[name]:
-                self._check_rules(item)
+                self._check_rules(item, found[name])
         for name, field in fields.items():
             if field.required and name not in found:
                 raise _error(node, f"{name} is missing")
         return found
 
-    def _check_rules(self, node: Any) -> None:
-        for item in node.value if node.id == "sequence" else [node]:
-            if self._check_rule and (problem := self._check_rule(item.value)):
-                raise InvalidRule(str(_error(item, f"rule {item.value[:80]!r}: {problem}")))
+    def _check_rules(self, node: Any, entries: list[Any]) -> None:
+        items = node.value if node.id == "sequence" else [node]
+        for item, entry in zip(items, entries, strict=True):
+            line = rule_line(entry if isinstance(entry, str) else Rule(**entry))
+            if self._check_rule and (problem := self._check_rule(line)):
+                raise InvalidRule(str(_error(item, f"rule {line[:80]!r}: {problem}")))
 
     def _dict(self, node: Any, kind: inspect.DictType) -> dict[str, Any]:
         return {

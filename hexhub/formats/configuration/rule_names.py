@@ -7,6 +7,16 @@ from __future__ import annotations
 
 _STORED, _DISPLAYED = "licence", "license"
 
+DESPITE_DENY, DESPITE_COOLDOWN = "allow-despite-deny", "allow-despite-cooldown"
+"""The narrow grants are kinds of their own, so that no older program reads one as `allow`."""
+NARROW = {"cooldown": DESPITE_COOLDOWN, "deny": DESPITE_DENY}
+"""By the kind of rule that each lifts."""
+ALLOWING = ("allow", *NARROW.values())
+NAMED = ("deny", *ALLOWING)
+"""The kinds that need only a release's name and version."""
+REASON_SEPARATOR = " # "
+"""Precedes the reason in a one-line rule."""
+
 
 def display_name(id: str) -> str:
     """Return the name of a rule, or of a kind of rule, for a message."""
@@ -16,6 +26,22 @@ def display_name(id: str) -> str:
 def stored_id(name: str) -> str:
     """Return the stored ID of a rule, or of a kind of rule, in either spelling."""
     return _replace_kind(name, _DISPLAYED, _STORED)
+
+
+def with_reason(text: str, reason: str | None) -> str:
+    """Append a rule's reason, if it has one."""
+    return f"{text} ({reason})" if reason else text
+
+
+def describe_match(id: str) -> str:
+    """Explain the verdict of a rule that needs only a name and a version."""
+    return f"{id} matches"
+
+
+def cite(id: str, why: str) -> str:
+    """Quote a rule with the explanation of its verdict, without naming it twice."""
+    rest = why.removeprefix(describe_match(id))
+    return f"'{display_name(id)}'{': ' * (rest == why)}{rest}"
 
 
 def format_age(seconds: str | None) -> str:

@@ -117,7 +117,7 @@ class _StoredCache:
     async def verdict(self, cached: CachedRelease, now: datetime) -> Verdict:
         """Raises HubError or OSError if evidence is missing, which a running node could fetch."""
         name, version, rules, facts = cached.package, cached.version, self._rules, None
-        if rules.automatic(name) and not rules.decisive(name, version):
+        if rules.applicable(name, version).automatic:
             if version in self._row(f"packages/{name}").contradicted:
                 raise NotFound  # the verdict depends on whether the upstream is a hub
             known = await self._package(name)

@@ -8,7 +8,8 @@ from datetime import datetime
 from enum import StrEnum, auto
 
 from hexhub.domain.rules.known_package import KnownPackage
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
@@ -99,11 +100,10 @@ class TarballDownloads:
 
         A typed name may be private, so it is sent upstream only if the verdict depends on that.
         """
-        needs_facts = rules.decisive(name, version) is None and bool(rules.automatic(name))
         known, lookup = None, Lookup.FOUND
         try:
             self._names.require_public(name)
-            if needs_facts:
+            if rules.applicable(name, version).automatic:
                 known = (await self.resolve(name, version, rules)).known
         except NotFound:  # a rule may precede its release
             lookup = Lookup.NOT_FOUND

@@ -19,7 +19,8 @@ from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
 from hexhub.domain.catalog import advisories
 from hexhub.domain.rules import evaluation, license_rules
 from hexhub.domain.rules.known_package import KnownPackage
-from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.hub_detection import HubDetection

@@ -27,7 +27,7 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.content import archives
+from hexhub.sites.shared.content import archives, refusals
 
 routes = Routes(api)
 
@@ -164,7 +164,11 @@ async def download(call: Call) -> StreamResponse:
     file = _file(call, ".tar")
     try:
         return _as_attachment(call, file, await archives.tarball(call, file))
-    except NotFound as error:
+    except HubError as error:
+        if (wanted := resource_path.parse(f"tarballs/{file}")) is not None:
+            await refusals.report(call, wanted, error)
+        if not isinstance(error, NotFound):
+            raise
         raise await _explain_not_found(call, error) from None
 
 

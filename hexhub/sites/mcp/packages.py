@@ -10,7 +10,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
-from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.configuration.rule_names import cite
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.search import Query
@@ -188,9 +188,9 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
         return f"{what} may be used here: {verdict.why or 'no rule applies'}."
     if verdict.rule is None:
         return f"{what} cannot be installed: {verdict.why}."
-    rule = f"the rule '{display_name(verdict.rule.id)}'"
+    rule = cite(verdict.rule.id, verdict.why)
     until = f" It may be used from {verdict.until:%Y-%m-%d %H:%M} UTC on." if verdict.until else ""
-    return f"{what} is refused by {rule}: {verdict.why}.{until}"
+    return f"{what} is refused by the rule {rule}.{until}"
 
 
 async def changes(call: Call, given: Mapping[str, str]) -> str:

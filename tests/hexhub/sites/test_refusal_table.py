@@ -31,62 +31,62 @@ CASES = (*PUBLISHED, "absent", "absent_denied")
 STATES = ("cached", "uncached", "cached, outage", "uncached, outage")
 
 PUBLIC = """
-case                 | cached       | uncached     | cached, outage | uncached, outage
-/repo clean          | listed 200   | listed 200   | listed 200     | 503 503
-/repo denied         | omitted 403* | omitted 403* | omitted 403*   | 503* 503*
-/repo all_denied     | 403* 403*    | 403* 403*    | 403* 403*      | 503* 503*
-/repo pattern_denied | omitted 403* | omitted 403* | omitted 403*   | 503* 503*
-/repo young          | omitted 403* | omitted 403* | omitted 403*   | 503 503
-/repo vulnerable     | omitted 403* | omitted 403* | omitted 403*   | 503 503
-/repo retired        | omitted 403* | omitted 403* | omitted 403*   | 503 503
-/repo agpl           | omitted 403* | 403* 403*    | omitted 403*   | 503 503
-/repo removed        | omitted 403* | omitted 404  | omitted 403*   | 503 503
-/repo all_removed    | 404* 403*    | 404 404      | 503 403*       | 503 503
-/repo withheld       | 404* 404*    | 404 404      | 404* 404*      | 404 404
-/repo absent         | 404 404      | 404 404      | 503 503        | 503 503
-/repo absent_denied  | 404* 404*    | 404* 404*    | 503* 503*      | 503* 503*
-/ clean              | listed 200   | listed 200   | listed 200     | 503 503
-/ denied             | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/ all_denied         | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/ pattern_denied     | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/ young              | listed 403*  | listed 403*  | listed 403*    | 503 503
-/ vulnerable         | listed 403*  | listed 403*  | listed 403*    | 503 503
-/ retired            | listed 403*  | listed 403*  | listed 403*    | 503 503
-/ agpl               | listed 403*  | listed 403*  | listed 403*    | 503 503
-/ removed            | omitted 403* | omitted 404  | omitted 403*   | 503 503
-/ all_removed        | 404 403*     | 404 404      | 503 403*       | 503 503
-/ withheld           | 404 404*     | 404 404      | 404 404*       | 404 404
-/ absent             | 404 404      | 404 404      | 503 503        | 503 503
-/ absent_denied      | 404 404*     | 404 404*     | 503 503*       | 503 503*
+case                 | cached        | uncached      | cached, outage | uncached, outage
+/repo clean          | listed 200    | listed 200    | listed 200     | 503 503
+/repo denied         | omitted+ 403* | omitted+ 403* | omitted+ 403*  | 503* 403*
+/repo all_denied     | 403* 403*     | 403* 403*     | 403* 403*      | 503* 403*
+/repo pattern_denied | omitted 403*  | omitted 403*  | omitted 403*   | 503* 403*
+/repo young          | omitted 403*  | omitted 403*  | omitted 403*   | 503 503
+/repo vulnerable     | omitted 403*  | omitted 403*  | omitted 403*   | 503 503
+/repo retired        | omitted 403*  | omitted 403*  | omitted 403*   | 503 503
+/repo agpl           | omitted 403*  | 403* 403*     | omitted 403*   | 503 503
+/repo removed        | omitted 403*  | omitted 404   | omitted 403*   | 503 503
+/repo all_removed    | 404* 403*     | 404 404       | 503 403*       | 503 503
+/repo withheld       | 404* 404*     | 404 404       | 404* 404*      | 404 404
+/repo absent         | 404 404       | 404 404       | 503 503        | 503 503
+/repo absent_denied  | 404* 404*     | 404* 404*     | 503* 403*      | 503* 403*
+/ clean              | listed 200    | listed 200    | listed 200     | 503 503
+/ denied             | listed+ 403*  | listed+ 403*  | listed+ 403*   | 503 403*
+/ all_denied         | listed+ 403*  | listed+ 403*  | listed+ 403*   | 503 403*
+/ pattern_denied     | listed 403*   | listed 403*   | listed 403*    | 503 403*
+/ young              | listed 403*   | listed 403*   | listed 403*    | 503 503
+/ vulnerable         | listed 403*   | listed 403*   | listed 403*    | 503 503
+/ retired            | listed 403*   | listed 403*   | listed 403*    | 503 503
+/ agpl               | listed 403*   | listed 403*   | listed 403*    | 503 503
+/ removed            | omitted 403*  | omitted 404   | omitted 403*   | 503 503
+/ all_removed        | 404 403*      | 404 404       | 503 403*       | 503 503
+/ withheld           | 404 404*      | 404 404       | 404 404*       | 404 404
+/ absent             | 404 404       | 404 404       | 503 503        | 503 503
+/ absent_denied      | 404 404*      | 404 404*      | 503 403*       | 503 403*
 """
 ALLOWLIST = """
 case             | cached       | uncached     | cached, outage | uncached, outage
-/repo clean      | 403* 403*    | 403* 403*    | 403* 403*      | 503* 503*
+/repo clean      | 403* 403*    | 403* 403*    | 403* 403*      | 503* 403*
 /repo vulnerable | listed 200   | listed 200   | listed 200     | 503 503
-/repo young      | omitted 403* | omitted 403* | omitted 403*   | 503* 503*
-/repo absent     | 404 404*     | 404 404*     | 503* 503*      | 503* 503*
-/ clean          | listed 403*  | listed 403*  | listed 403*    | 503 503*
+/repo young      | omitted 403* | omitted 403* | omitted 403*   | 503* 403*
+/repo absent     | 404 404*     | 404 404*     | 503* 403*      | 503* 403*
+/ clean          | listed 403*  | listed 403*  | listed 403*    | 503 403*
 / vulnerable     | listed 200   | listed 200   | listed 200     | 503 503
-/ young          | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/ absent         | 404 404*     | 404 404*     | 503 503*       | 503 503*
+/ young          | listed 403*  | listed 403*  | listed 403*    | 503 403*
+/ absent         | 404 404*     | 404 404*     | 503 403*       | 503 403*
 """
 VENDOR = """
-case                           | cached       | uncached     | cached, outage | uncached, outage
-/repo/repos/oban clean         | listed 200   | listed 200   | listed 200     | 503 503
-/repo/repos/oban denied        | omitted 403* | omitted 403* | omitted 403*   | 503* 503*
-/repo/repos/oban all_denied    | 403* 403*    | 403* 403*    | 403* 403*      | 503* 503*
-/repo/repos/oban absent        | 404 404      | 404 404      | 503 503        | 503 503
-/repo/repos/oban absent_denied | 404* 404*    | 404* 404*    | 503* 503*      | 503* 503*
-/upstreams/oban clean          | listed 200   | listed 200   | listed 200     | 503 503
-/upstreams/oban denied         | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/upstreams/oban all_denied     | listed 403*  | listed 403*  | listed 403*    | 503 503*
-/upstreams/oban absent         | 404 404      | 404 404      | 503 503        | 503 503
-/upstreams/oban absent_denied  | 404 404*     | 404 404*     | 503 503*       | 503 503*
+case                           | cached        | uncached      | cached, outage | uncached, outage
+/repo/repos/oban clean         | listed 200    | listed 200    | listed 200     | 503 503
+/repo/repos/oban denied        | omitted+ 403* | omitted+ 403* | omitted+ 403*  | 503* 403*
+/repo/repos/oban all_denied    | 403* 403*     | 403* 403*     | 403* 403*      | 503* 403*
+/repo/repos/oban absent        | 404 404       | 404 404       | 503 503        | 503 503
+/repo/repos/oban absent_denied | 404* 404*     | 404* 404*     | 503* 403*      | 503* 403*
+/upstreams/oban clean          | listed 200    | listed 200    | listed 200     | 503 503
+/upstreams/oban denied         | listed+ 403*  | listed+ 403*  | listed+ 403*   | 503 403*
+/upstreams/oban all_denied     | listed+ 403*  | listed+ 403*  | listed+ 403*   | 503 403*
+/upstreams/oban absent         | 404 404       | 404 404       | 503 503        | 503 503
+/upstreams/oban absent_denied  | 404 404*      | 404 404*      | 503 403*       | 503 403*
 """
 HOSTED = """
 case                      | hosted
 /repos/acme clean         | listed 200
-/repos/acme denied        | omitted 403*
+/repos/acme denied        | omitted+ 403*
 /repos/acme all_denied    | 403* 403*
 /repos/acme young         | 403* 403*
 /repos/acme agpl          | omitted 403*

@@ -24,7 +24,7 @@ from hexhub.sites.shared.projects import projects_locks
 routes = Routes(operator_pipeline)
 
 RULE = """{repository: str, id: str, kind: str, pattern: str, requirement: str|null,
-    value: str|null, created_at: time}"""
+    value: str|null, reason: str|null, created_at: time}"""
 
 
 def _rule_json(rule: Rule) -> dict[str, object]:
@@ -35,6 +35,7 @@ def _rule_json(rule: Rule) -> dict[str, object]:
         "pattern": rule.pattern,
         "requirement": rule.requirement,
         "value": rule.value,
+        "reason": rule.reason,
         "created_at": rule.created_at,
     }
 
@@ -47,6 +48,7 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
         values.get("value"),
         call.now,
         str(values.get("repository") or ""),
+        values.get("reason"),
     )
 
 
@@ -67,12 +69,14 @@ async def list_rules(call: Call) -> StreamResponse:
         "requirement": str | None,
         "value": str | int | float | None,
         "repository": str | None,
+        "reason": str | None,
     },
     status=201,
 )
 async def add(call: Call) -> object:
     """Add a rule. `matched` has up to 100 known releases that it blocks or allows.
 
+    The kinds `allow-despite-cooldown` and `allow-despite-deny` lift only that kind of rule.
     `matched_all` is false if the rule may affect other known releases.
     """
     rule = await call.hub.store.transact(

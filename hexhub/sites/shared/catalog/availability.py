@@ -32,6 +32,7 @@ class Availability:
     listed: ReleaseList
     blocked: Blocked
     mirrored: bool = False
+    has_transparent_clients: bool = False
 
     @cached_property
     def installable(self) -> list[Release]:
@@ -62,7 +63,7 @@ class Availability:
         The transparent mirror lists blocked releases. A client would select the highest
         compatible one, and then fail to download it.
         """
-        if not self.mirrored or not self.blocked:
+        if not self.has_transparent_clients or not self.blocked:
             return None
         series, stable = _series(release.version), is_stable(release.version)
         newer = takewhile(lambda each: each.version != release.version, self.listed.all)
@@ -85,7 +86,9 @@ async def of_package(hub: Hub, found: VisiblePackage) -> Availability:
     if found.known is None:
         return await _of_hosted(hub, found.package.repository, found.package.name, found.listed)
     assert hub.registry.merged is not None
-    return Availability(found.listed, await hub.registry.merged.blocked(found.known), True)
+    assert hub.mirror is not None
+    blocked = await hub.registry.merged.blocked(found.known)
+    return Availability(found.listed, blocked, True, hub.mirror.transparent_use.is_recent)
 
 
 async def _of_hosted(hub: Hub, repository: str, name: str, listed: ReleaseList) -> Availability:

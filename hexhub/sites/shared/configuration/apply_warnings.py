@@ -32,6 +32,8 @@ async def add_warnings(
         lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
     )
     found = dict(zip(added, await rule_effects.review(hub, rules), strict=True))
+    for match, rule in zip(found.values(), rules, strict=True):
+        rule_effects.warn_of_client_caches(hub, match, rule)
     found |= await table_scans.read_in_thread(hub.store, _review_packages, changes)
     unproven = () if hub.confirm_addresses else members
     found |= await table_scans.read_in_thread(hub.store, _review_members, changes, unproven)

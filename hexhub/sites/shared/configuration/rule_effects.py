@@ -10,15 +10,19 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
-from hexhub.domain.operations import upstreams
-from hexhub.domain.rules import release_rules
-from hexhub.domain.rules.release_rules import Blocked
-from hexhub.formats.configuration.rule_names import display_name
+from hexhub.domain.rules import precedence
+from hexhub.domain.rules.release_rules import Blocked, Verdict
+from hexhub.formats.configuration.rule_names import (
+    ALLOWING,
+    DESPITE_DENY,
+    NAMED,
+    NARROW,
+    display_name,
+)
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Rule
 from hexhub.sites.shared.catalog import typed_packages
 
-DECISIVE = ("allow", "deny")
 PACKAGES_MAX = 200
 """The number of packages whose releases are evaluated for one rule."""
 
@@ -27,7 +31,9 @@ async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     """Return the known releases that a new rule blocks or allows, and whether that list is whole."""
     (found,) = await _resolve(hub, [rule])
     match, targets = await _check(hub, rule, found, ()), _governed(found)
-    if len(targets) > PACKAGES_MAX and not rule.pattern.strip("*"):
+    warn_of_client_caches(hub, match, rule)
+    _warn_of_broad_grant(hub, match, rule)
+    if len(targets) > PACKAGES_MAX and precedence.is_general(rule):
         return match, False  # the alphabetically first packages say nothing about a general rule
     overridden: list[str] = []
     for target in targets[:PACKAGES_MAX]:
@@ -36,7 +42,7 @@ async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
         for version in versions:
             if _has_effect(rule, blocked, version):
                 match.matched.append(f"{target} {version}")
-            elif rule.kind in DECISIVE:
+            elif _is_overridden(rule, blocked.get(version)):
                 overridden.append(f"{target} {version}")
     if overridden:
         outcome = "allows" if rule.kind == "deny" else "blocks"
@@ -56,7 +62,7 @@ async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
 
 def is_probable_mistake(hub: Hub, rule: Rule, match: Match) -> bool:
     """Whether a rule misses a likely target. `deny acme_*` deliberately spares acme's packages."""
-    if _decides_all(rule) and hub.upstreams.get(rule.repository) is None:
+    if _decides_all(rule):
         return bool(match.warnings)
     if rule.repository == PUBLIC and rule.kind == "deny" and rule.pattern.endswith("*"):
         prefix = rule.pattern.rstrip("_*")
@@ -66,18 +72,14 @@ def is_probable_mistake(hub: Hub, rule: Rule, match: Match) -> bool:
 
 
 def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
-    """Warn if a rule cannot remove a release from the registry, because a vendor signs that."""
-    if (upstream := hub.upstreams.get(rule.repository)) is None:
-        return
-    if upstreams.is_organization(upstream.row):
-        with hub.store.view() as view:
-            if cluster_version.predates(view, "0.7.0"):
-                match.warn("With a profile from before 0.7.0, mix still installs a cached copy")
-    else:
+    """Warn if mix recently fetched a registry from which the hub cannot omit a denied release."""
+    mirror = hub.upstreams.mirror(rule.repository)
+    if rule.kind == "deny" and mirror is not None and mirror.transparent_use.is_recent:
+        route = "the transparent mirror" if mirror.is_public else f"/upstreams/{rule.repository}"
         match.warn(
-            "The vendor's signed registry still lists blocked releases, so clients still select "
-            "them and install cached copies. Exclude the version in each project, delete the "
-            "clients' package caches, and run `hexhub check mix.lock --fail high` in CI"
+            f"In the last week, mix used {route}, which still lists blocked releases. Those "
+            "clients print the rule, but install a cached copy. Move them to the standard setup "
+            "on /setup, or delete their package caches and run `hexhub check mix.lock` in CI"
         )
 
 
@@ -85,26 +87,44 @@ def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None
     """Warn if a rule blocks a package only on the members that ignore letter case."""
     with hub.store.view() as view:
         is_upgraded = cluster_version.all_members_run(view, "0.7.0")
-    if not is_upgraded and not release_rules.names_exactly(rule, name):
+    if not is_upgraded and not precedence.names_exactly(rule, name):
         match.warn(f"Members before 0.7.0 still serve {name}. Add a rule with that letter case")
 
 
 def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rule]) -> None:
-    """With a rule for `*`, `allow` or `deny` decides about every release."""
-    if rule.kind in DECISIVE and not _decides_all(rule):
+    """Warn if plain `allow` rules admit the packages, so that no automatic rule has an effect."""
+    if rule.kind in NAMED and not _decides_all(rule):
         return
     stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
     rules = [each for each in (*stored, *planned) if each.repository == rule.repository]
-    general = next(filter(_decides_all, rules), None)
-    if general and any(each.kind not in DECISIVE for each in rules):
+    kinds = {each.kind for each in rules}
+    # Beside a narrow allowlist, a plain grant for one version is a deliberate exception.
+    broad = [
+        each
+        for each in rules
+        if each.kind == "allow" and not (each.requirement and DESPITE_DENY in kinds)
+    ]
+    if broad and any(map(_decides_all, rules)) and not kinds.issubset(NAMED):
         match.warn(
-            f"{_title(general)} overrides every advisory, retirement, cooldown and license rule, "
-            "as does each `allow` rule. Allow only reviewed versions, and run `hexhub check` in CI"
+            f"{_title(broad[0])} overrides every advisory, retirement, cooldown and license rule, "
+            f"as does each plain `allow` rule. Replace them with `{DESPITE_DENY}` rules"
         )
 
 
+def _warn_of_broad_grant(hub: Hub, match: Match, rule: Rule) -> None:
+    """A narrow rule has its own ID, so it does not replace the plain one."""
+    if rule.kind not in NARROW.values():
+        return
+    for each in hub.registry.filtered.rules.for_repository(rule.repository).rules:
+        is_same = each.pattern == rule.pattern and each.requirement in (None, rule.requirement)
+        if each.kind == "allow" and is_same:
+            match.warn(
+                f"{_title(each)} still overrides all other kinds of rules, until you remove it"
+            )
+
+
 def _decides_all(rule: Rule) -> bool:
-    return rule.kind in DECISIVE and not rule.pattern.strip("*") and not rule.requirement
+    return rule.kind in ("allow", "deny") and precedence.is_general(rule) and not rule.requirement
 
 
 async def _resolve(hub: Hub, rules: Sequence[Rule]) -> list[Resolution]:
@@ -117,7 +137,7 @@ async def _known_versions(hub: Hub, target: Target) -> list[str]:
 
 
 def _intent(rule: Rule) -> Intent:
-    return Intent.EXACT if release_rules.is_grant(rule) else Intent.SEARCH_OR_BLOCK
+    return Intent.EXACT if precedence.is_grant(rule) else Intent.SEARCH_OR_BLOCK
 
 
 def _title(rule: Rule) -> str:
@@ -135,7 +155,7 @@ def _needs_own_rule(hub: Hub, rule: Rule, namesake: Target, planned: Sequence[Ru
         return False
     own = [each for each in planned if each.repository == where]
     own += hub.registry.filtered.rules.for_repository(where).rules
-    if release_rules.is_grant(rule) and not own:
+    if precedence.is_grant(rule) and not own:
         return False
     return not any(
         each.kind == rule.kind
@@ -148,10 +168,8 @@ def _needs_own_rule(hub: Hub, rule: Rule, namesake: Target, planned: Sequence[Ru
 async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule]) -> Match:
     await asyncio.sleep(0)
     match, targets = Match(), _governed(found)
-    if targets or not found.suggestions:
-        warn_of_client_caches(hub, match, rule)
     _warn_of_allowlist(hub, match, rule, planned)
-    if not rule.pattern.strip("*"):
+    if precedence.is_general(rule):
         return match
     if not found.matched:
         if found.suggestions or not await _is_listed_upstream(hub, rule):
@@ -197,7 +215,7 @@ async def _is_listed_upstream(hub: Hub, rule: Rule) -> bool:
 async def _selected_versions(hub: Hub, rule: Rule, target: Target) -> list[str]:
     versions = await _known_versions(hub, target)
     return await asyncio.to_thread(
-        lambda: [each for each in versions if release_rules.matches(rule, target.name, each)]
+        lambda: [each for each in versions if precedence.matches(rule, target.name, each)]
     )
 
 
@@ -216,5 +234,12 @@ async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:
 
 def _has_effect(rule: Rule, blocked: Blocked, version: str) -> bool:
     if (verdict := blocked.get(version)) is None:
-        return rule.kind == "allow"
+        return rule.kind in ALLOWING
     return rule.kind == "deny" or (verdict.rule is not None and verdict.rule.id == rule.id)
+
+
+def _is_overridden(rule: Rule, verdict: Verdict | None) -> bool:
+    """A narrow rule for a whole package is meant to leave the other kinds of blocks in effect."""
+    if rule.kind in NARROW.values() and not rule.requirement:
+        return bool(verdict and verdict.rule and NARROW.get(verdict.rule.kind) == rule.kind)
+    return rule.kind in NAMED

@@ -12,7 +12,8 @@ from hexhub.domain.core.typed_names import Match
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.formats.repository.resource_path import NAME_MAX
 from hexhub.hub import Hub
 from hexhub.mirror.releases.tarball_downloads import Lookup

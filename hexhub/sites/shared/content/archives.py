@@ -18,7 +18,7 @@ from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites import repo_mirror
-from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
+from hexhub.sites.repo_mirror import FOR_TEN_MINUTES, OCTETS, REVALIDATE
 
 
 def repository(call: Call) -> str:
@@ -82,11 +82,10 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     if mirror is not None and not is_hosted(call, file.partition("-")[0]):
         return await repo_mirror.tarball(call, mirror, path, cache_scope(call))
     release = _release(call, path)
-    with repo_mirror.report_refusals(call):
-        hub.registry.filtered.require_unblocked(release)
+    hub.registry.filtered.require_unblocked(release)
     # A release can be replaced only within the package window; after that it is immutable.
     settled = call.now - release.created_at > PACKAGE_WINDOW and release.repository == PUBLIC
-    age = "max-age=604800" if settled else REVALIDATE
+    age = FOR_TEN_MINUTES if settled else REVALIDATE
     left = (release.created_at + PACKAGE_WINDOW - call.now).total_seconds()
     allow_caching(
         call,

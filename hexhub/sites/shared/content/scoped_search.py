@@ -152,7 +152,7 @@ class _ScopeLoader:
             return Gap.SIGN_IN
         if listed is None:
             return Gap.FAILED
-        is_denied = mirror.verdicts.rules.denies_package(package.name)
+        is_denied = mirror.verdicts.rules.denying_package(package.name) is not None
         return Gap.BLOCKED if is_denied else self._start_fetch(package)
 
     async def _read_upstream_names(self) -> Container[str] | None:

@@ -10,6 +10,7 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, abbreviate, split_package
 from hexhub.domain.rules import license_rules, release_rules
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.configuration.rule_names import ALLOWING, DESPITE_COOLDOWN, DESPITE_DENY
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
@@ -27,7 +28,9 @@ KINDS = (
     ("licence", "License: block or allow a license"),
     ("retired", "Retired: block releases that were retired for security"),
     ("deny", "Deny: block packages by name"),
-    ("allow", "Allow: exempt packages from other rules"),
+    (DESPITE_COOLDOWN, "Allow despite the cooldown: for an urgent fix"),
+    (DESPITE_DENY, "Allow despite deny rules: for an allowlist"),
+    ("allow", "Allow despite all rules, including later advisories"),
 )
 PREFILLED = ("kind", "repository", "pattern", "requirement")
 SEVERITIES = tuple(each for each in release_rules.SEVERITIES if each != "none")
@@ -106,6 +109,7 @@ async def add_rule(call: Call) -> StreamResponse:
             value or None,
             call.now,
             _chosen(form_text(call, "repository")),
+            form_text(call, "reason"),
         )
     except Invalid as error:
         return _rules(
@@ -118,7 +122,7 @@ async def add_rule(call: Call) -> StreamResponse:
     except NotFound as error:
         return _rules(call, status=422, errors={"pattern": f"cannot be used: {error}"})
     match, is_complete = await rule_effects.describe(call.hub, rule)
-    verb = "allows" if rule.kind == "allow" else "blocks"
+    verb = "allows" if rule.kind in ALLOWING else "blocks"
     extent = "" if is_complete else "at least "
     effect = f" It {verb} {extent}{abbreviate(match.matched)}." if match.matched else ""
     return pages.redirect("/admin/rules", message=f"Rule added.{effect}", warnings=match.warnings)

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from hexhub.domain.rules import evaluation, release_rules
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.precedence import RuleSet
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import Invalid
 from hexhub.formats.repository import registry as wire
 from hexhub.schema import Rule

@@ -7,9 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hexhub.domain.rules import evaluation, release_rules
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.precedence import RuleSet
 from hexhub.errors import Invalid
 from hexhub.formats.repository import registry as wire
+from hexhub.repositories.list_filter import remove_denied
 from hexhub.schema import Rule
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)
@@ -164,9 +165,9 @@ def test_filtered_lists_omit_denied_releases_and_adjust_their_indexes() -> None:
         ),
     }
     rules = RuleSet([rule("deny oak"), rule("deny pine < 1.1.0")])
-    thinned = rules.filter_index("versions", entries)
+    thinned = remove_denied(rules, "versions", entries)
     assert list(thinned) == ["pine"]
     (pine,) = wire.decode_versions(wire.join(thinned.values(), "hexpm")).packages
     assert pine == wire.VersionsEntry("pine", ("1.1.0", "2.0.0"), (1,), (0,))
     names = {name: wire.names_chunk(wire.NamesEntry(name)) for name in entries}
-    assert list(rules.filter_index("names", names)) == ["pine"]
+    assert list(remove_denied(rules, "names", names)) == ["pine"]
