@@ -37,7 +37,7 @@ def mix_repository(target: Target) -> str:
 
 def mix_upstream(target: Target) -> str:
     """The command that adds only this vendor's repository to mix."""
-    return recipes.add_vendor(target, target.repository, target.fingerprint, target.read_key)
+    return recipes.add_vendor(target, target.repository, target.read_key)
 
 
 def mix_replace_key(target: Target) -> str:

@@ -20,13 +20,11 @@ const organization = (name) => `<<"hexpm:${name}">> => #{
 
 
 def _hub_repositories(target: Target) -> list[Repository]:
-    """The repositories that the hub signs. Mix derives `organization:` URLs from `hexpm`."""
+    """The hub's own repositories. Mix derives `organization:` URLs from `hexpm`."""
     urls = {name: f"{target.url}/repos/{name}" for name in target.organizations}
     if replaces_hexpm(target):
         urls = {PUBLIC: f"{target.url}/repo"} | urls
-    return [
-        Repository(name, url, target.fingerprint, target.public_key) for name, url in urls.items()
-    ]
+    return [Repository(name, url) for name, url in urls.items()]
 
 
 def _all_repositories(target: Target) -> list[Repository]:
@@ -71,8 +69,7 @@ def renovate_self_hosted(target: Target) -> str:
     Elixir on demand. Without `oauth_exchange => false`, Hex exchanges the key of `hexpm` at its API.
     """
     entries = [
-        f'repository("{each.name}", "{each.url}", '
-        + ("hubPublicKey)" if each.public_key == target.public_key else f"`{each.public_key}`)")
+        f'repository("{each.name}", "{each.url}", hubPublicKey)'
         for each in _all_repositories(target)
     ]
     read_key, auth_key, secrets, organization = "", "nil", "", ""
@@ -108,8 +105,7 @@ module.exports = {{
 def dependabot(target: Target) -> str:
     """The Dependabot configuration, which finds updates and changes mix.lock.
 
-    Vendors are omitted. Dependabot downloads each registry's public key without credentials, which
-    the hub refuses for a vendor, and that failure would stop every update.
+    Vendors are omitted: they are untested, and one failing registry stops every update.
     """
     # `hexpm` has the key on an open hub too, because it covers `organization:` dependencies.
     auth = "\n    auth-key: ${{ secrets.HUB_KEY }}" if _needs_key(target) else ""

@@ -171,10 +171,7 @@ def use_mirror(target: Target) -> str:
 
 
 def _add_repositories(target: Target, key: str) -> list[str]:
-    vendors = [
-        _add_repository(each.name, each.url, each.fingerprint, key)
-        for each in target.mirrored_repositories
-    ]
+    vendors = [add_vendor(target, each.name, key) for each in target.vendors]
     return [*(add_organization(target, name, key) for name in target.organizations), *vendors]
 
 
@@ -198,9 +195,9 @@ def add_organization(target: Target, name: str, key: str) -> str:
     return _add_repository(name, f"{target.url}/repos/{name}", target.fingerprint, key)
 
 
-def add_vendor(target: Target, name: str, fingerprint: str, key: str) -> str:
-    """Return the command that adds a mirrored repository, with its vendor's fingerprint."""
-    return _add_repository(name, f"{target.url}/upstreams/{name}", fingerprint, key)
+def add_vendor(target: Target, name: str, key: str) -> str:
+    """Return the command that adds a mirrored repository."""
+    return _add_repository(name, target.vendor_url(name), target.fingerprint, key)
 
 
 def _add_repository(name: str, url: str, fingerprint: str, key: str) -> str:

@@ -16,20 +16,16 @@ class Vendor:
     name: str
     organization: str
     """The organization whose members and keys can fetch from it."""
-    fingerprint: str = "VENDOR_FINGERPRINT"
-    public_key: str = "VENDOR_PUBLIC_KEY"
     is_organization: bool = False
     """Whether it is a hex.pm organization, which projects name with `organization:`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Repository:
-    """A repository's URL on the hub, and the key that signs the files there."""
+    """A repository's URL on the hub."""
 
     name: str
     url: str
-    fingerprint: str
-    public_key: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,14 +76,11 @@ class Target:
     @property
     def mirrored_repositories(self) -> tuple[Repository, ...]:
         """The client's entry for each of `vendors`."""
-        return tuple(map(self._locate_vendor, self.vendors))
+        return tuple(Repository(each.name, self.vendor_url(each.name)) for each in self.vendors)
 
-    def _locate_vendor(self, vendor: Vendor) -> Repository:
-        # The hub signs an organization again, so that clients do not pin hex.pm's RSA key.
-        path = "repo/repos" if vendor.is_organization else "upstreams"
-        signer = self if vendor.is_organization else vendor
-        url = f"{self.url}/{path}/{vendor.name}"
-        return Repository(vendor.name, url, signer.fingerprint, signer.public_key)
+    def vendor_url(self, name: str) -> str:
+        """Return the URL at which the hub signs a vendor's registry, without blocked releases."""
+        return f"{self.url}/repo/repos/{name}"
 
     @property
     def private(self) -> bool:

@@ -71,8 +71,8 @@ def render_old_script(node):
 
 def fetch(machine, node, route):
     """Fetch with each client, which must use the route. Return the lock files."""
-    expected = [f"{route}/tarballs/{name}-1.0.0.tar" for name in ("billing", "ledger")]
-    expected += ["/upstreams/oban/tarballs/pro-1.0.0.tar", "/repo/tarballs/jason-1.0.0.tar"]
+    expected = [f"{route}/globex/tarballs/{name}-1.0.0.tar" for name in ("billing", "ledger")]
+    expected += [f"{route}/oban/tarballs/pro-1.0.0.tar", "/repo/tarballs/jason-1.0.0.tar"]
     for command in ("mix deps.get", "rebar3 get-deps"):
         start = len(node.log_text())
         machine.run(
@@ -94,14 +94,14 @@ def test_repeating_the_setup_moves_an_old_profile_and_retains_the_locks(node, tm
     machine = create_machine(tmp_path, node, version, dependencies)
     (machine.home / "old-setup").write_text(render_old_script(node))
     machine.run("escript ~/old-setup acme --machine --no-install")
-    locks = fetch(machine, node, "/upstreams/globex")
+    locks = fetch(machine, node, "/upstreams")
     setup = without_installation(render("profile-machine", Target(node.url, "acme")))
 
     machine.run(setup)
-    assert fetch(machine, node, "/repo/repos/globex") == locks
+    assert fetch(machine, node, "/repo/repos") == locks
 
     machine.run(f"rm -r ~/.hexhub *.lock\n{setup}")
-    assert fetch(machine, node, "/repo/repos/globex") == locks
+    assert fetch(machine, node, "/repo/repos") == locks
     machine.run(". ~/.hexhub/*/env.sh\nescript ~/.hexhub/*/hexhub-setup status")
 
 

@@ -71,7 +71,9 @@ class RuleSet:
 
 
 def _select(matching: Sequence[Rule]) -> Applicable:
-    best = {rule.kind: rule for rule in sorted(matching[::-1], key=_rank)}  # the first wins a tie
+    best: dict[str, Rule] = {}
+    for rule in sorted(matching, key=_rank, reverse=True):
+        best.setdefault(rule.kind, rule)
     deny = best.get("deny")
 
     def overrides_deny(kind: str) -> bool:

@@ -126,18 +126,17 @@ update_entry(Entry, #{key := OldKey, public_key := OldPem}, #{key := Key, public
     end, Entry).
 
 hex_repositories(#{url := Url, key := Key, public_key := Pem, organizations := Organizations, vendors := Vendors}) ->
-    Entry = fun(Path, PublicKey) ->
-        #{url => utf8([Url | Path]), public_key => PublicKey, auth_key => Key, oauth_exchange => false}
+    Entry = fun(Path) ->
+        #{url => utf8([Url | Path]), public_key => Pem, auth_key => Key, oauth_exchange => false}
     end,
     %% For `organization:`, Hex 2.6 sends only a token. The hub accepts a key in its place.
     Token = #{oauth_token => #{access_token => Key, expires_at => 4102444800}},
     Mirrored = [Name || #{name := Name, is_organization := true} <- Vendors],
     maps:from_list(
-        [{<<"hexpm">>, Entry(["/repo"], Pem)}] ++
-        [{Name, Entry(["/repos/", Name], Pem)} || Name <- Organizations] ++
-        [{Name, Entry(["/upstreams/", Name], Own)} || #{name := Name, public_key := Own, is_organization := false} <- Vendors] ++
-        %% The hub signs these again, so that the profile does not pin hex.pm's RSA key.
-        [{Name, Entry(["/repo/repos/", Name], Pem)} || Name <- Mirrored] ++
+        [{<<"hexpm">>, Entry(["/repo"])}] ++
+        [{Name, Entry(["/repos/", Name])} || Name <- Organizations] ++
+        %% The hub signs these again, so that it can omit blocked releases.
+        [{Name, Entry(["/repo/repos/", Name])} || #{name := Name} <- Vendors] ++
         [{<<"hexpm:", Name/binary>>, Token} || Name <- Organizations ++ Mirrored, Key /= nil]).
 
 repositories(HexConfig) ->

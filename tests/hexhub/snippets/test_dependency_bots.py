@@ -18,8 +18,8 @@ from tests.programs import require
 
 URL = "https://hub.example.com"
 VENDORS = (
-    Vendor("oban", "acme", public_key="OBAN\n"),
-    Vendor("globex", "acme", public_key="HEXPM\n", is_organization=True),
+    Vendor("oban", "acme"),
+    Vendor("globex", "acme", is_organization=True),
 )
 FULL = Target(URL, "acme", "SHA256:a+b/c", "HUB\n", other_organizations=("beta",), vendors=VENDORS)
 NO_UPSTREAM = replace(FULL, has_upstream=False, vendors=())
@@ -37,7 +37,7 @@ def test_renovate_rules_for_repositories_override_the_public_rule():
         (None, f"{URL}/repo"),
         (["my_acme_package"], f"{URL}/repos/acme"),
         (["my_beta_package"], f"{URL}/repos/beta"),
-        (["my_oban_package"], f"{URL}/upstreams/oban"),
+        (["my_oban_package"], f"{URL}/repo/repos/oban"),
         (["my_globex_package"], f"{URL}/repo/repos/globex"),
     ]
 

@@ -26,13 +26,7 @@ def target_of(hub: Hub, repository: str, other_organizations: Sequence[str] = ()
     with hub.store.view() as view:
         has_sources = any(view.scan(AllowedSource))
         vendors = tuple(
-            Vendor(
-                row.name,
-                row.organization,
-                upstreams.fingerprint(row),
-                row.public_key,
-                upstreams.is_organization(row),
-            )
+            Vendor(row.name, row.organization, upstreams.is_organization(row))
             for organization in (repository, *other_organizations)
             for row in upstreams.of_organization(view, organization)
         )

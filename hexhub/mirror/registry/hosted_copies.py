@@ -1,0 +1,70 @@
+"""Finds the hosted public releases that are unmodified copies of upstream releases.
+
+An import during an outage cannot recognize them. The signed lists come first, so that a hosted name
+is sent only to an upstream that lists the same versions.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import timedelta
+
+from hexhub.domain.rules import release_facts
+from hexhub.errors import HubError, NotFound, Unreachable
+from hexhub.formats.repository import registry as wire
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.verified_files import VerifiedFiles, checksum_of
+from hexhub.mirror.signatures.signed_lists import ListedPackage
+
+LISTS_MAX_AGE = timedelta(seconds=60)
+
+
+class HostedCopies:
+    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
+        self._upstream = upstream
+        self._files = files
+
+    async def are_copies(self, name: str, checksums: Mapping[str, bytes]) -> bool:
+        """Whether the upstream has each of these versions, byte for byte. Raises HubError."""
+        with suppress(NotFound):
+            listed = (await self._files.lists(LISTS_MAX_AGE)).package(name)
+            if listed is not None and checksums.keys() <= listed.versions:
+                entry = await self._entry(name)
+                return all(checksum_of(entry, key) == each for key, each in checksums.items())
+        return False
+
+    async def add_upstream_flags(self, hosted: wire.RegistryPackage) -> wire.RegistryPackage:
+        """Add the original's advisories to an entry with one release, if that is a copy.
+
+        Raises HubError if the lists flag that version, and the upstream's entry is unavailable.
+        """
+        (release,), name = hosted.releases, hosted.name
+        listed = await self._listed(name)
+        if listed is None or release.version not in listed.with_advisories | listed.retired:
+            return hosted
+        if self._upstream.settings.offline and not self._files.index.get(f"packages/{name}"):
+            return hosted  # no retry could complete the check
+        entry = await self._entry(name)
+        for original in entry.releases:
+            if original.outer_checksum == release.outer_checksum:
+                flags = release_facts.flags_of(entry, original, self._files.cache.now())
+                if release.version in listed.with_advisories and not flags:
+                    raise Unreachable(f"the entry of {name} lacks a listed advisory")
+                return release_facts.with_flags(hosted, [(release, flags)])
+        return hosted
+
+    async def _listed(self, name: str) -> ListedPackage | None:
+        with suppress(HubError, TimeoutError):
+            async with asyncio.timeout(self._upstream.settings.wait_s):
+                await self._files.lists(LISTS_MAX_AGE)
+        with suppress(HubError):
+            if (lists := await self._files.cached_lists()) is not None:
+                return lists.package(name)
+        return None
+
+    async def _entry(self, name: str) -> wire.RegistryPackage:
+        files = self._files
+        copy = await files.cache.refresh(f"packages/{name}", files.package, LISTS_MAX_AGE)
+        return await files.read_package(copy.row)
