@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
 from hexhub.formats.text.control_characters import for_terminal
@@ -26,16 +28,23 @@ def advisory() -> None:
 def import_(options: Options, file: Path, as_json: bool) -> None:
     """Import an OSV export: a JSON object or list, JSON lines, or a ZIP of JSON files.
 
+    For a file with up to 20 records, the command lists the known releases that each affects.
     If a part cannot be read, the command names it, imports the rest and exits with 10.
     """
     read, changed, about_hex = 0, 0, False
     problems: list[str] = []
+    effects: list[str] = []
     warnings: dict[str, str] = {}
     try:
         for batch in osv.read_export(file.read_bytes(), problems):
+            # Only a small file's effect is shown, and that is known from its first batch.
             value = options.request(
-                "POST", "/advisories", body={"advisories": [v for v, _ in batch]}
+                "POST",
+                "/advisories",
+                query={"bulk": "true"} if read else {},
+                body={"advisories": [record for record, _ in batch]},
             )
+            effects = [] if read else _describe_effects(value)
             read, changed = read + value["read"], changed + len(value["changed"])
             warnings |= value.get("warnings", {})
             about_hex = about_hex or any(entry.affected for _, entry in batch)
@@ -47,6 +56,8 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     result |= {"problems": problems} if problems else {}
     result |= {"warnings": warnings} if warnings else {}
     show(result, as_json, f"advisories: {read} read, {changed} new or changed")
+    for line in () if as_json else effects:  # on stderr, because scripts read the line above
+        click.echo(for_terminal(f"  {line}"), err=True)
     if not about_hex and not changed:
         click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
     for id, warning in warnings.items():
@@ -55,6 +66,14 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
         click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
     if problems:
         raise SystemExit(ExitCode.PARTIAL)
+
+
+def _describe_effects(value: dict[str, Any]) -> list[str]:
+    lines = [
+        f"{id} affects {abbreviate(releases) or 'no known release'}"
+        for id, releases in value.get("matched", {}).items()
+    ]
+    return lines + [f"{id} is withdrawn" for id in value.get("withdrawn", ())]
 
 
 @advisory.command("list")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from cluster import View
 from hexhub.domain.accounts import viewers
@@ -12,17 +12,22 @@ from hexhub.schema import PUBLIC, Advisory
 
 
 def review(
-    view: View, ids: Iterable[str], upstreams: Mapping[str, UpstreamNames]
+    view: View,
+    ids: Iterable[str],
+    upstreams: Mapping[str, UpstreamNames],
+    only: Collection[str] | None,
 ) -> dict[str, str]:
     """Return a warning by ID. Most public packages are unknown to a hub, so they need a namesake."""
-    resolver, warnings = PackageResolver(view, viewers.UNRESTRICTED, upstreams), {}
+    resolver, warnings = PackageResolver(view, viewers.UNRESTRICTED, upstreams, only), {}
     for id in ids:
         row = view.get(Advisory, id)
         for package in row.packages if row and not row.withdrawn_at else ():
             repository, _, name = package.partition("/")
+            if only is not None and name not in only:
+                continue  # another source's record names it
             is_public = repository == PUBLIC
             found = resolver.resolve(
-                repository, name, Intent.SEARCH_OR_BLOCK, spelling=not is_public
+                repository, name, Intent.SEARCH_OR_BLOCK, spelling=not is_public and only is None
             )
             likely = [
                 f"pkg:hex/{each}"

@@ -62,13 +62,21 @@ class Resolution:
 class PackageResolver:
     """Knows only the packages that a caller may see, so that no result reveals another."""
 
-    def __init__(self, view: View, viewer: Viewer, upstreams: Mapping[str, UpstreamNames]) -> None:
+    def __init__(
+        self,
+        view: View,
+        viewer: Viewer,
+        upstreams: Mapping[str, UpstreamNames],
+        only: Collection[str] | None = None,
+    ) -> None:
+        """With `only`, it reads just the hosted packages that have one of those names."""
         self._view = view
         self._listed = upstreams[PUBLIC].listed if PUBLIC in upstreams else ()
         self._searches = 0
         self._known: dict[str, list[Target]] = defaultdict(list)
         hosted = set()
-        for row in view.scan(Package):
+        named = (row for name in only or () for row in view.find(Package, "name", name))
+        for row in view.scan(Package) if only is None else named:
             hosted.add(row.name)
             if viewers.may_see(view, viewer, row.repository, row.name):
                 self._known[row.name.lower()].append(Target(row.repository, row.name, False))

@@ -322,6 +322,14 @@ def _package(value: object, problems: list[str]) -> PackageName | None:
     found = package_urls.parse(str(value.get("purl") or "").strip(), name)
     if found is None:
         problems.append(f"{name or purl!r:.60} is not a valid package name")
+    elif (named := package_urls.parse("", name)) and (
+        named.name != found.name
+        or ("/" in name and not found.location and named.repository != found.repository)
+    ):
+        problems.append(
+            f"the name {name} contradicts the purl, so the entry applies only to "
+            f"{found.repository}/{found.name}; correct one of them"
+        )
     return found
 
 

@@ -21,6 +21,7 @@ from hexhub.sites.operator.framework.paging import list_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.configuration import advisory_effects
 from hexhub.sites.shared.projects.lock_reports import acceptance_json
 
 routes = Routes(operator_pipeline)
@@ -38,19 +39,37 @@ async def read_advisories(given: list[Any]) -> list[osv.Vulnerability]:
 
 
 @routes.post("/advisories", allow=WRITE)
-@Spec(returns="{read: int, changed: [str], warnings: {'*': str}}")
-async def put(call: Call, *, advisories_: list[Any]) -> object:
-    """Store the advisories in `advisories`: all of them, or none when one is invalid."""
+@Spec(
+    returns="""{read: int, changed: [str], warnings: {'*': str}, problems: [str],
+    matched: {'*': [str]}, withdrawn: [str]}"""
+)
+async def put(call: Call, *, advisories_: list[Any], bulk: Query[bool]) -> object:
+    """Store the advisories in `advisories`: all of them, or none when one is invalid.
+
+    `matched` has up to 100 known releases that each affects. For a part of a large file, `bulk`
+    omits those, `withdrawn` and the search for misspelled names.
+    """
     entries = await read_advisories(advisories_)
     changed, warnings = await call.hub.store.transact(
         advisories.put_and_explain, operator_origin(call), entries, call.now, call.hub.url
     )
-    known = await typed_packages.upstream_names(call.hub)
+    only = {one.package for each in entries for one in each.affected} if bulk else None
+    known = await typed_packages.upstream_names(call.hub, only)
     ids = [each.id for each in entries]
-    missed = await table_scans.read_in_thread(call.hub.store, advisory_targets.review, ids, known)
+    missed = await table_scans.read_in_thread(
+        call.hub.store, advisory_targets.review, ids, known, only
+    )
     for id, warning in missed.items():
         warnings[id] = "; ".join(filter(None, (warnings.get(id), warning)))
-    return {"read": len(entries), "changed": changed, "warnings": warnings}
+    effects = {} if bulk else await advisory_effects.describe(call.hub, ids)
+    return {
+        "read": len(entries),
+        "changed": changed,
+        "warnings": warnings,
+        "problems": [f"{each.id}: {one}" for each in entries for one in each.problems],
+        "matched": {id: found for id, found in effects.items() if found is not None},
+        "withdrawn": [id for id, found in effects.items() if found is None],
+    }
 
 
 @routes.get("/advisories", allow=READ)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from cluster import View
 from hexhub.derived import table_scans
@@ -38,17 +38,20 @@ async def resolve_all(
     return await table_scans.read_in_thread(hub.store, read)
 
 
-async def upstream_names(hub: Hub) -> dict[str, UpstreamNames]:
-    """Return the known packages of each upstream."""
-    return {each.upstream.name: await _names_of(each) for each in hub.upstreams.mirrors()}
+async def upstream_names(hub: Hub, only: Collection[str] | None = None) -> dict[str, UpstreamNames]:
+    """Return the known packages of each upstream. With `only`, the cache is not scanned."""
+    return {each.upstream.name: await _names_of(each, only) for each in hub.upstreams.mirrors()}
 
 
-async def _names_of(mirror: Mirror) -> UpstreamNames:
-    cached = {
-        row.path.removeprefix("packages/")
-        async for rows in mirror.cached.batches("packages/")
-        for row in rows
-    }
+async def _names_of(mirror: Mirror, only: Collection[str] | None) -> UpstreamNames:
+    if only is None:
+        cached = {
+            row.path.removeprefix("packages/")
+            async for rows in mirror.cached.batches("packages/")
+            for row in rows
+        }
+    else:
+        cached = {name for name in only if mirror.cached.entry(name)}
     listed = await mirror.names.cached_names() or {}
     if mirror.is_public:
         return UpstreamNames(cached, listed)
