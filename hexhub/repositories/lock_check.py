@@ -63,6 +63,8 @@ class RegistryFacts:
     package: RegistryPackage | None = None
     release: RegistryRelease | None = None
     own: bool = False
+    may_be_copy: bool = False
+    """Whether the hosted release has yet to be compared with the upstream's namesake."""
     hidden: bool = False
     """Whether the package is hosted here, and the viewer may not see it."""
     not_checked: str | None = None
@@ -252,8 +254,24 @@ class LockCheck:
 
         await time_slices.gather(map(load_local, releases))
         # Each upstream has its own workers, so that one that hangs cannot delay the others.
-        await asyncio.gather(*(self._load_remote(*each, found) for each in remote.items()))
+        await asyncio.gather(
+            *(self._load_remote(*each, found) for each in remote.items()),
+            *(self._load_original(each, found) for each in found if found[each].may_be_copy),
+        )
         return found
+
+    async def _load_original(
+        self, locked: LockedRelease, found: dict[LockedRelease, RegistryFacts]
+    ) -> None:
+        """The upstream's advisories also apply to an identical release that is hosted here."""
+        facts, mirror = replace(found[locked], may_be_copy=False), self._upstreams.mirror(PUBLIC)
+        assert mirror is not None
+        assert facts.package is not None
+        try:
+            flagged = await mirror.names.hosted_copies.add_upstream_flags(facts.package)
+            found[locked] = self._remember(locked, replace(facts, flagged=flagged))
+        except HubError:
+            found[locked] = replace(facts, not_checked=OUTAGE)
 
     async def _load_remote(
         self, mirror: Mirror, remote: list[LockedRelease], found: dict[LockedRelease, RegistryFacts]
@@ -302,11 +320,13 @@ class LockCheck:
             verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)
         release = package.releases[0] if package else None
         is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
-        if mirror and hosted and hosted.clash == "exists" and not (is_ours or locked.commit):
+        has_namesake = bool(mirror and hosted and hosted.clash == "exists")
+        if has_namesake and not (is_ours or locked.commit):
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
             package = package or RegistryPackage(name, repository)
-            return RegistryFacts(package, release, own=True, verdict=verdict)
+            may_be_copy = has_namesake and release is not None
+            return RegistryFacts(package, release, True, may_be_copy, verdict=verdict)
         if repository != PUBLIC:
             return RegistryFacts(own=True, verdict=verdict)
         return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None

@@ -171,12 +171,22 @@ def list_conflicts(view: View) -> list[Conflict]:
 
 
 def record_clash(
-    tx: Transaction, repository: str, name: str, clash: str, since: datetime | None = None
+    tx: Transaction,
+    repository: str,
+    name: str,
+    clash: str,
+    since: datetime | None = None,
+    *,
+    is_copy: bool = False,
 ) -> None:
-    """Record whether the upstream has a package's name, and a time `since` which it has had it."""
+    """Record whether the upstream has a package's name, and a time `since` which it has had it.
+
+    An unmodified copy always yields, or it would hide the original's releases and advisories.
+    """
     package = tx.get(Package, repository, name)
     if package is not None and package.clash != clash:
-        tx.put(msgspec.structs.replace(package, clash=clash, yields=_yields(package, since)))
+        yields = is_copy or _yields(package, since)
+        tx.put(msgspec.structs.replace(package, clash=clash, yields=yields))
 
 
 def record_former_clash(tx: Transaction, name: str, since: datetime | None = None) -> None:

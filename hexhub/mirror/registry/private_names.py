@@ -23,6 +23,7 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.hosted_copies import HostedCopies
 from hexhub.mirror.registry.signed_files import SignedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import (
@@ -32,6 +33,7 @@ from hexhub.schema import (
     FormerName,
     Organization,
     Package,
+    Release,
     Removed,
     ReservedName,
 )
@@ -50,6 +52,7 @@ class PrivateNames:
     def __init__(self, upstream: Upstream, files: SignedFiles) -> None:
         self._upstream = upstream
         self._files = files
+        self.hosted_copies = HostedCopies(upstream, files)
         self._copies = files.index
         self._store = store = files.index.store
         self._now = files.cache.now
@@ -265,12 +268,19 @@ class PrivateNames:
                 mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
         for package in mine:
             clash = "exists" if package.name in entries else "none"
+            try:
+                is_copy = (
+                    clash == "exists" and not offline and await self._is_imported_copy(package)
+                )
+            except HubError:
+                continue  # it remains unchecked until the next run
             await self._store.transact(
                 upstream_names.record_clash,
                 package.repository,
                 package.name,
                 clash,
                 since(package.name),
+                is_copy=is_copy,
             )
             if clash == "exists":
                 _log_clash(package.repository, package.name)
@@ -280,6 +290,18 @@ class PrivateNames:
                     upstream_names.record_former_clash, row.name, since(row.name)
                 )
                 _log_clash(row.repository, row.name)
+
+    async def _is_imported_copy(self, package: Package) -> bool:
+        """Whether an import with a working upstream would have skipped the package."""
+        if (package.repository, package.clash, package.unchecked_at) != (PUBLIC, "unchecked", None):
+            return False
+        checksums = await table_scans.read_in_thread(
+            self._store,
+            lambda view: {
+                row.version: row.outer_checksum for row in view.scan(Release, PUBLIC, package.name)
+            },
+        )
+        return await self.hosted_copies.are_copies(package.name, checksums)
 
     async def backfill(self) -> None:
         """Record the names of the packages that a release before 0.4.0 deleted.
