@@ -15,6 +15,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
 from hexhub.formats.text.control_characters import for_terminal
 
+DESCRIBED_MAX = 20
+
 
 @click.group("advisory", cls=CommandGroup)
 def advisory() -> None:
@@ -37,14 +39,10 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     warnings: dict[str, str] = {}
     try:
         for batch in osv.read_export(file.read_bytes(), problems):
-            # Only a small file's effect is shown, and that is known from its first batch.
             value = options.request(
-                "POST",
-                "/advisories",
-                query={"bulk": "true"} if read else {},
-                body={"advisories": [record for record, _ in batch]},
+                "POST", "/advisories", body={"advisories": [v for v, _ in batch]}
             )
-            effects = [] if read else _describe_effects(value)
+            effects += _describe_effects(value)
             read, changed = read + value["read"], changed + len(value["changed"])
             warnings |= value.get("warnings", {})
             about_hex = about_hex or any(entry.affected for _, entry in batch)
@@ -56,8 +54,9 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     result |= {"problems": problems} if problems else {}
     result |= {"warnings": warnings} if warnings else {}
     show(result, as_json, f"advisories: {read} read, {changed} new or changed")
-    for line in () if as_json else effects:  # on stderr, because scripts read the line above
-        click.echo(for_terminal(f"  {line}"), err=True)
+    if not as_json and read <= DESCRIBED_MAX:
+        for line in effects:  # on stderr, because scripts read the line above
+            click.echo(for_terminal(f"  {line}"), err=True)
     if not about_hex and not changed:
         click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
     for id, warning in warnings.items():

@@ -43,25 +43,24 @@ async def read_advisories(given: list[Any]) -> list[osv.Vulnerability]:
     returns="""{read: int, changed: [str], warnings: {'*': str}, problems: [str],
     matched: {'*': [str]}, withdrawn: [str]}"""
 )
-async def put(call: Call, *, advisories_: list[Any], bulk: Query[bool]) -> object:
+async def put(call: Call, *, advisories_: list[Any]) -> object:
     """Store the advisories in `advisories`: all of them, or none when one is invalid.
 
-    `matched` has up to 100 known releases that each affects. For a part of a large file, `bulk`
-    omits those, `withdrawn` and the search for misspelled names.
+    `matched` has up to 100 known releases that each affects.
     """
     entries = await read_advisories(advisories_)
     changed, warnings = await call.hub.store.transact(
         advisories.put_and_explain, operator_origin(call), entries, call.now, call.hub.url
     )
-    only = {one.package for each in entries for one in each.affected} if bulk else None
-    known = await typed_packages.upstream_names(call.hub, only)
     ids = [each.id for each in entries]
-    missed = await table_scans.read_in_thread(
-        call.hub.store, advisory_targets.review, ids, known, only
-    )
+    names = {one.package for each in entries for one in each.affected}
+    missed = await _review(call, ids, names)
+    # A search for close spellings reads every name, which each batch of a large file must not do.
+    if missed and len(entries) < osv.BATCH_MAX:
+        missed = await _review(call, list(missed), None)
     for id, warning in missed.items():
         warnings[id] = "; ".join(filter(None, (warnings.get(id), warning)))
-    effects = {} if bulk else await advisory_effects.describe(call.hub, ids)
+    effects = await advisory_effects.describe(call.hub, ids)
     return {
         "read": len(entries),
         "changed": changed,
@@ -70,6 +69,13 @@ async def put(call: Call, *, advisories_: list[Any], bulk: Query[bool]) -> objec
         "matched": {id: found for id, found in effects.items() if found is not None},
         "withdrawn": [id for id, found in effects.items() if found is None],
     }
+
+
+async def _review(call: Call, ids: list[str], only: set[str] | None) -> dict[str, str]:
+    known = await typed_packages.upstream_names(call.hub, only)
+    return await table_scans.read_in_thread(
+        call.hub.store, advisory_targets.review, ids, known, only
+    )
 
 
 @routes.get("/advisories", allow=READ)
