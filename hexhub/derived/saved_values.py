@@ -37,7 +37,7 @@ FORMAT = 1
 ENTRIES_MAX = 16_384
 """Log entries after which the file is rewritten. History covers only the last 65,536."""
 DIGEST_SIZE = 32
-AT_ONCE = 100
+BATCH_SIZE = 100
 """Values encoded between releases of the GIL."""
 
 
@@ -128,7 +128,7 @@ class SavedValues(Generic[T]):
         for name, value in values.items():
             if (basis := bases.get(name)) is not None:
                 encoded.append((name, basis, msgspec.Raw(self._encode(value))))
-                if len(encoded) % AT_ONCE == 0:
+                if len(encoded) % BATCH_SIZE == 0:
                     time.sleep(0)
         body = self._encode(_Content(FORMAT, __version__, applied, history, encoded))
         self._path.parent.mkdir(exist_ok=True)

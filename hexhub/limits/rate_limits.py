@@ -123,11 +123,11 @@ class Limits:
         window = second // WINDOW_S
         self._begin(window)
         of_group = self._limits.group_limit(group, kind.lower())
-        apart = "" if of_group is None else f" {group}"
+        suffix = "" if of_group is None else f" {group}"
         limit = limit if of_group is None else of_group
-        caller = f"{kind} {who}{apart}"
+        caller = f"{kind} {who}{suffix}"
         if caller not in self._counts and len(self._counts) >= COUNTED_MAX:
-            caller = f"{kind} others{apart}"
+            caller = f"{kind} others{suffix}"
         self._counts[caller] += cost
         used = self._counts[caller] + sum(
             peer.counts.get(caller, 0) for peer in self._of_peers.values() if peer.window == window

@@ -53,7 +53,7 @@ def sample(tallies: RequestStats, hub: Hub) -> Sample:
         requests += count
         errors += count if status >= 500 else 0
         seconds += times[-1]
-    answers = hub.mirror.mirrored.answers if hub.mirror is not None else {}
+    answers = hub.mirror.cache.answers if hub.mirror is not None else {}
     mirror_requests = sum(answers.values())
     hits = mirror_requests - answers.get("miss", 0)
     return Sample(hub.clock.monotonic(), requests, errors, seconds, requests, mirror_requests, hits)

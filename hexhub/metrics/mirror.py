@@ -33,7 +33,7 @@ class MirrorCollector(Collector):
                 "answers",
                 "Files served by the mirror, by state.",
                 "state",
-                mirror.mirrored.answers,
+                mirror.cache.answers,
             ),
             ("refused", "Requests refused by rules.", "kind", mirror.active_rules.refused),
             ("upstream_requests", "Requests to the upstream.", "result", mirror.upstream.results),
@@ -56,7 +56,7 @@ class MirrorCollector(Collector):
         yield GaugeMetricFamily(
             "hexhub_mirror_fetches",
             "Files being fetched from the upstream.",
-            value=mirror.mirrored.under_way,
+            value=mirror.cache.under_way,
         )
         yield GaugeMetricFamily(
             "hexhub_mirror_lists_current",

@@ -87,22 +87,22 @@ class Mirror:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
         self.trust = trust
-        self.copies = CacheIndex(store, clock, upstream.name, trust.accepts)
-        self.cached = Inventory(self.copies)
-        """The view of `copies` for code outside this package."""
+        self.index = CacheIndex(store, clock, upstream.name, trust.accepts)
+        self.cached = Inventory(self.index)
+        """The view of `index` for code outside this package."""
         self.store = store
-        self.mirrored = FileCache(upstream, self.copies, storage, small, clock, trust, folder)
-        self.signature_failures = self.mirrored.signature_failures
-        self.signature_retries = SignatureRetries(self.mirrored, self.cache_policy)
-        self._relay = HeaderRelay(upstream, self.copies, self.mirrored)
-        self.facts = FactStore(self.copies, clock)
+        self.cache = FileCache(upstream, self.index, storage, small, clock, trust, folder)
+        self.signature_failures = self.cache.signature_failures
+        self.signature_retries = SignatureRetries(self.cache, self.cache_policy)
+        self._relay = HeaderRelay(upstream, self.index, self.cache)
+        self.facts = FactStore(self.index, clock)
         self.detection = HubDetection(
             upstream,
             folder / f"{upstream.name}.is-hub",
             has_own_key=not trust.has_hexpm_key,
         )
         self.verified = files = VerifiedFiles(
-            self.copies, self.mirrored, storage, small, self.facts, self.detection
+            self.index, self.cache, storage, small, self.facts, self.detection
         )
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
@@ -117,7 +117,7 @@ class Mirror:
         self.search = UpstreamSearch(upstream, files, self.names)
         self.offline = OfflineRegistry(upstream, files, self.names)
         self.imports = CacheImport(files, self.releases, self.cache_policy)
-        self.prefetched = PrefetchedFiles(self.copies, self.releases, self.names)
+        self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
         self.now = clock.now
         self.active_rules = active_rules
@@ -140,8 +140,8 @@ class Mirror:
         self.upstream.adjust(settings)
         if settings.wants_tls != self.trust.wants_tls:
             self.trust.wants_tls = settings.wants_tls
-            self.copies.changes += 1
-            self.mirrored.clear_failures()
+            self.index.changes += 1
+            self.cache.clear_failures()
             self.releases.clear_failure()
             self.signature_retries.wake.set()
 
@@ -150,7 +150,7 @@ class Mirror:
     async def relayed(self, path: str) -> CacheResult:
         """Return a registry file or a key list as the upstream sent it, with its headers."""
         if path in resource_path.KEY_LISTS:
-            return await key_lists.get(self._relay, self.copies, path)
+            return await key_lists.get(self._relay, self.index, path)
         if path.startswith("packages/"):
             return await self.releases.signed_file(path.removeprefix("packages/"))
 
@@ -159,12 +159,12 @@ class Mirror:
                 await self.verified.read_list(copy.row)
 
         return (
-            await self.mirrored.read(lambda: self._relay.get(path, self.verified.listing), verify)
+            await self.cache.read(lambda: self._relay.get(path, self.verified.listing), verify)
         )[0]
 
     async def listing(self, path: str) -> CacheResult:
         """Return the upstream's signed `names` or `versions`, fetching and caching it if needed."""
-        return await self.mirrored.get(path, self.verified.listing)
+        return await self.cache.get(path, self.verified.listing)
 
     async def entries(self, path: str) -> tuple[CacheResult, ListEntries]:
         """`names` or `versions` and its encoded entries by package."""
@@ -180,8 +180,8 @@ class Mirror:
 
     def count_hits(self, key: str, state: str, times: int) -> None:
         """Count the responses that the response cache sent for a file, if it is this upstream's."""
-        if (path := self.copies.path_of(key)) is not None:
-            self.mirrored.answers[state] += times
+        if (path := self.index.path_of(key)) is not None:
+            self.cache.answers[state] += times
             self.poller.note_use(path)
 
     async def tarball(self, name: str, version: str) -> CacheResult:
@@ -211,12 +211,12 @@ class Mirror:
             await self._tarballs.package_with(name, version)
             if (await self.releases.cached(name, version)).state is State.REMOVED:
                 raise NotFound
-        return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
+        return await self.cache.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
         """Return an upstream API response about a package. `path` is relative to the API URL."""
         await self.names.require_requestable(name)
-        return await self.mirrored.get(f"api/{path}", self.verified.document, at=path)
+        return await self.cache.get(f"api/{path}", self.verified.document)
 
     async def installer_file(self, file: str) -> CacheResult:
         """A file below `installs/`: a list of builds, its signature, or a build."""
@@ -231,18 +231,18 @@ class Mirror:
         resource = resource_path.parse(path)
         if resource is None:
             raise NotFound(f"{path} is not a repository path")
-        kinds = {
+        policies = {
             "names": self.verified.listing,
             "versions": self.verified.listing,
             "packages": self.verified.package,
             "tarballs": self.verified.tarball,
             "docs": self.verified.docs,
         }
-        if resource.kind not in kinds:
+        if resource.kind not in policies:
             raise NotFound(f"{path} is not mirrored")
         if resource.name:
             self.names.require_public(resource.name)
-        return kinds[resource.kind]
+        return policies[resource.kind]
 
     async def _download_policy(self, path: str) -> CachePolicy:
         """Like `cache_policy`, but also for the files that cannot be imported."""
@@ -255,30 +255,30 @@ class Mirror:
 
     async def probe_access(self) -> str:
         """Test whether the upstream serves this node. Return the problem, if any."""
-        with self.copies.store.view() as view:
-            row = self.copies.get("names") or next(self.copies.scan(view, prefix="packages/"), None)
+        with self.index.store.view() as view:
+            row = self.index.get("names") or next(self.index.scan(view, prefix="packages/"), None)
         return await self.upstream.probe_access(*((row.path, row.etag) if row else (None, None)))
 
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""
         path = request.path
-        kind = await self._download_policy(path)
-        if kind is self.verified.tarball:
+        policy = await self._download_policy(path)
+        if policy is self.verified.tarball:
             await self._tarballs.require_listed(path)
-        found = await self.mirrored.fetch_for_peer(
-            path, kind, request.newer_than, stores_body=request.stores_body
+        found = await self.cache.fetch_for_peer(
+            path, policy, request.newer_than, stores_body=request.stores_body
         )
         removals = self.facts.pending_removals(path.removeprefix("packages/"))
         return msgspec.structs.replace(found, removals=removals)
 
     async def repair(self, key: str) -> None:
         """Download a cached file whose object is missing or corrupt. Raises NotFound."""
-        path = self.copies.path_of(key)
+        path = self.index.path_of(key)
         if path is None:
             raise NotFound
-        kind = await self._download_policy(path)
-        await self.mirrored.repair(path, kind, path.removeprefix("api/"))
-        await self.copies.flush()
+        policy = await self._download_policy(path)
+        await self.cache.repair(path, policy)
+        await self.index.flush()
 
     async def require_stored(self, served: CachedFile) -> None:
         """Wait until a served file is in storage, and replace a lost object. Raises Unavailable.
@@ -286,15 +286,15 @@ class Mirror:
         A small file is served from memory even if its write fails.
         """
         path = served.path
-        await self.copies.wait_until_stored(path)
-        row = self.copies.get_any(path)
+        await self.index.wait_until_stored(path)
+        row = self.index.get_any(path)
         if row is None or (row.checksum != served.checksum and row.fetched_at < served.fetched_at):
             raise Unavailable(f"{path} could not be stored; check the hub's storage and log")
         try:
             await open_referenced(self._storage, row.checksum)
         except Damaged:
             try:
-                await self.repair(self.copies.key(path))
+                await self.repair(self.index.key(path))
             except HubError as error:
                 raise Damaged(
                     f"{path} is missing or damaged, and downloading it again failed ({error}): "
@@ -305,10 +305,10 @@ class Mirror:
 
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
         """Return the files to evict to meet a quota, in the order of eviction."""
-        copies = []
-        async for rows in self.copies.batches():
-            copies += [(row, self.copies.last_used(row)) for row in rows]
-        return cached_files.to_evict(copies, quota, set(await self.prefetched.paths()))
+        uses = []
+        async for rows in self.index.batches():
+            uses += [(row, self.index.last_used(row)) for row in rows]
+        return cached_files.to_evict(uses, quota, set(await self.prefetched.paths()))
 
     def evict_for_quota(self, rows: list[CachedFile]) -> None:
         """Evict files to free space. Prefetched ones retain their mark, so that they are reported."""
@@ -326,11 +326,11 @@ class Mirror:
         for row in rows:
             if row.path.startswith("packages/"):
                 self.verified.facts.before_eviction(row)
-            self.mirrored.evict(row.path)
+            self.cache.evict(row.path)
 
     async def flush(self) -> bool:
         """Replicate the downloads and evictions so far. Returns False on a cluster error."""
-        return await self.copies.flush()
+        return await self.index.flush()
 
     def has_facts(self, path: str) -> bool:
         """Whether a path is the registry entry of a package with stored facts."""
@@ -340,7 +340,7 @@ class Mirror:
 
     async def evict_path(self, path: str) -> None:
         """Evict one file. For a registry entry, this accepts the withdrawal of its flags."""
-        self.mirrored.evict(path)
+        self.cache.evict(path)
         if self.has_facts(path):
             await self.facts.accept_withdrawals(path.removeprefix("packages/"), self.now())
 
@@ -369,19 +369,19 @@ class Mirror:
         was_hub = self.detection.is_hub
         await self.detection.update()
         if self.detection.is_hub != was_hub:  # only a hub's contradictions block releases
-            async for rows in self.copies.batches("packages/"):
+            async for rows in self.index.batches("packages/"):
                 for row in rows:
                     if row.contradicted:
-                        self.copies.invalidate(row.path)
+                        self.index.invalidate(row.path)
 
     async def _fetch_names(self) -> None:
         """Learn a named upstream's package names, so that they are not sent to another one."""
         with suppress(HubError):
-            await self.mirrored.look_up("names", self.verified.listing)
+            await self.cache.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
-        await self.mirrored.save_records()
-        await self.copies.load_marks()
+        await self.cache.save_records()
+        await self.index.load_marks()
         await self.facts.flush()
         await self.transparent_use.save()
         if self.is_public:  # hosted names collide only with the public upstream's
@@ -401,8 +401,8 @@ class Mirror:
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""
         self.names.close()
-        await self.mirrored.close()
+        await self.cache.close()
         await self.facts.close()
-        await self.copies.close()
+        await self.index.close()
         await self.upstream.close()
         self.verified.close()

@@ -49,11 +49,11 @@ class OpenUpstream:
 
     async def names(self) -> list[str]:
         """Return the upstream's own name and those of its known packages, without a request."""
-        found, copies = [self.row.name, *self.row.packages], self.mirror.copies
-        async for rows in copies.batches("packages/"):
+        found, index = [self.row.name, *self.row.packages], self.mirror.index
+        async for rows in index.batches("packages/"):
             found += [row.path.removeprefix("packages/") for row in rows]
         with suppress(HubError):
-            if (names := copies.get("names")) is not None:
+            if (names := index.get("names")) is not None:
                 found += await self.mirror.verified.read_list(names)
         return found
 
@@ -61,9 +61,9 @@ class OpenUpstream:
         """Whether the upstream is known to have a package, without a request."""
         if not upstreams.PACKAGE_NAME.fullmatch(name):
             return False
-        if name in self.row.packages or self.mirror.copies.get_any(f"packages/{name}") is not None:
+        if name in self.row.packages or self.mirror.index.get_any(f"packages/{name}") is not None:
             return True
-        names = self.mirror.copies.get("names")
+        names = self.mirror.index.get("names")
         with suppress(HubError):
             return names is not None and name in await self.mirror.verified.read_list(names)
         return False
@@ -138,7 +138,7 @@ class NamedUpstreams:
             failures = mirror.signature_failures
             # After the end of a signature, the list stands for thousands of entries.
             paths = ["names"] if failures.prevents_check("names") else failures.current()
-            keys.update(map(mirror.copies.key, filter(failures.prevents_check, paths)))
+            keys.update(map(mirror.index.key, filter(failures.prevents_check, paths)))
         return keys
 
     def connect(self, name: str, url: str, key: str | None) -> Upstream:
@@ -207,7 +207,7 @@ class NamedUpstreams:
         """Test stored or proposed settings, bypassing the cache and the circuit breaker."""
         packages, found = dict.fromkeys(row.packages), self.get(row.name)
         if found is not None:  # packages that were downloaded are covered by the license
-            async for rows in found.mirror.copies.batches("tarballs/"):
+            async for rows in found.mirror.index.batches("tarballs/"):
                 files = (each.path.removeprefix("tarballs/") for each in rows)
                 packages |= dict.fromkeys(file.partition("-")[0] for file in files)
         return await self._test(row, key, list(packages))
@@ -230,8 +230,8 @@ class NamedUpstreams:
         self._defaults.detach(mirror)
 
         async def close_later() -> None:
-            if mirror.mirrored.coordinator is not None:
-                await mirror.mirrored.coordinator.close()  # peers reconnect to the successor
+            if mirror.cache.coordinator is not None:
+                await mirror.cache.coordinator.close()  # peers reconnect to the successor
             with suppress(TimeoutError):
                 async with asyncio.timeout(RETIRED_FOR_S):
                     await self._closing.wait()

@@ -70,10 +70,10 @@ class MirrorServices:
             active_rules=self.active_rules,
             folder=self.folder,
         )
-        mirror.copies.on_change = self.topics.file_changed
+        mirror.index.on_change = self.topics.file_changed
         if node.clustered:
             mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
-            coordinator = mirror.mirrored.coordinator = FetchCoordinator(
+            coordinator = mirror.cache.coordinator = FetchCoordinator(
                 node.streams,
                 node.settings.name,
                 node.members,
@@ -81,7 +81,7 @@ class MirrorServices:
                 self.clock,
                 settings.name,
                 self.health,
-                mirror.mirrored.progress_of,
+                mirror.cache.progress_of,
             )
             mirror.upstream.limits.on_slow_progress = coordinator.report_busy_link
             coordinator.on_link_busy = mirror.upstream.limits.members_archives.advance

@@ -49,7 +49,7 @@ async def _refresh_names(mirror: Mirror) -> None:
     with suppress(HubError, TimeoutError):
         async with asyncio.timeout(mirror.upstream.settings.wait_s):
             since = mirror.now() - REFRESH_AFTER
-            await mirror.mirrored.look_up("names", mirror.verified.listing, since)
+            await mirror.cache.look_up("names", mirror.verified.listing, since)
 
 
 async def _select(

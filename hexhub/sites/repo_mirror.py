@@ -165,7 +165,7 @@ async def _serve(
             _record_response(call, mirror, copy, stamp)
         return await _serve_blob(call, mirror, copy, scope, age)
 
-    return (await mirror.mirrored.read(find, respond))[1]
+    return (await mirror.cache.read(find, respond))[1]
 
 
 def has_permanent_files(call: Call) -> bool:

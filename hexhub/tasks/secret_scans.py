@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from hexhub.storage import Blob, Storage
     from hexhub.tasks.jobs import Progress, Work
 
-ROWS_AT_ONCE = 50
+BATCH_ROWS = 50
 LIVE_KEY = "active API key of this hub"
 LIVE_KEYS_MAX = 100
 
@@ -129,7 +129,7 @@ def rescan_job(
             note = f"{name}: {secret_scans.summarize(row.found)}" if row.found else ""
             progress.step(failed=row.why_not is not None, note=note)
             pending.append(row)
-            if len(pending) >= ROWS_AT_ONCE:
+            if len(pending) >= BATCH_ROWS:
                 await store.transact(secret_scans.save_results, pending)
                 pending = []
         await store.transact(secret_scans.save_results, pending)

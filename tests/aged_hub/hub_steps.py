@@ -178,8 +178,8 @@ async def change_upstreams(site: Site) -> None:
         mirror = site.node.hub.upstreams.mirror("vendor")
         row = (await mirror.tarball("paid", "1.0.0")).row
         for number in range(site.size.releases):
-            mirror.copies.put(with_path(row, f"tarballs/paid-2.0.{number}.tar"))
-        assert await mirror.copies.flush()
+            mirror.index.put(with_path(row, f"tarballs/paid-2.0.{number}.tar"))
+        assert await mirror.index.flush()
         await site.operator("DELETE", "/upstreams/vendor")
         assert not any(row.path.startswith("~") for row in site.rows(s.CachedFile))
         await site.form("/admin/vendors", given)

@@ -54,8 +54,8 @@ class World:
 
     async def fetch(self, path=TARBALL):
         response = await self.mara.get(f"/upstreams/oban/{path}")
-        await eventually(lambda: self.mirror is None or not self.mirror.mirrored.under_way)
-        assert self.mirror is None or await self.mirror.copies.flush()
+        await eventually(lambda: self.mirror is None or not self.mirror.cache.under_way)
+        assert self.mirror is None or await self.mirror.index.flush()
         return response
 
 

@@ -50,7 +50,7 @@ MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
-FACTS_AT_ONCE = 50
+FACTS_PER_REQUEST = 50
 IN_MEMORY_MAX = 1024 * 1024
 ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
@@ -473,8 +473,8 @@ def _import_facts(
     options: Options, query: Mapping[str, str], facts: list[Any]
 ) -> list[dict[str, Any]]:
     """Return a result only for a failure. An earlier release uses the signed files alone."""
-    for start in range(0, len(facts), FACTS_AT_ONCE):
-        body = {"facts": facts[start : start + FACTS_AT_ONCE]}
+    for start in range(0, len(facts), FACTS_PER_REQUEST):
+        body = {"facts": facts[start : start + FACTS_PER_REQUEST]}
         try:
             options.request("POST", "/mirror/facts", query=query, body=body)
         except Failed as error:

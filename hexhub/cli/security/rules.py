@@ -59,8 +59,6 @@ def _value(rule: dict[str, Any]) -> str:
 
 def _add(options: Options, *, as_json: bool, reason: str | None, **values: object) -> None:
     value = options.request("POST", "/rules", body=values | ({"reason": reason} if reason else {}))
-    if reason and "reason" not in value:
-        value.setdefault("warnings", []).append(f"The reason was not stored: {UPGRADE_ADVICE}.")
     show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
     if not as_json:  # on stderr, because scripts read the line above
         for release in value.get("matched", ()):

@@ -43,7 +43,7 @@ WAITING_MAX = 20_000
 BATCH_MAX = 500
 FLAG_BYTES_MAX = 64 * 1024
 """Flags and contradicted versions per batch. No other part of a row grows with a package."""
-ROWS_AT_ONCE = 200
+BATCH_ROWS = 200
 USE_EVERY = timedelta(hours=1)
 
 
@@ -175,7 +175,7 @@ class CacheIndex:
         )
 
     async def batches(
-        self, prefix: str = "", size: int = ROWS_AT_ONCE, *, pause_s: float = 0
+        self, prefix: str = "", size: int = BATCH_ROWS, *, pause_s: float = 0
     ) -> AsyncIterator[list[CachedFile]]:
         """Yield the rows whose path extends `prefix`, without blocking the event loop."""
         after = prefix

@@ -161,7 +161,7 @@ class FileCache:
     def __init__(
         self,
         upstream: Upstream,
-        copies: CacheIndex,
+        index: CacheIndex,
         storage: Storage,
         small: SmallBlobs,
         clock: Clock,
@@ -169,7 +169,7 @@ class FileCache:
         folder: Path,
     ) -> None:
         self._upstream = upstream
-        self._copies = copies
+        self._index = index
         self._storage = storage
         self._small = small
         self.now = clock.now
@@ -187,12 +187,12 @@ class FileCache:
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
-        self.rejections = Rejections(copies, trust, clock.now)
-        self.signature_failures = SignatureFailures(copies, trust, self.validated_at, clock.now)
+        self.rejections = Rejections(index, trust, clock.now)
+        self.signature_failures = SignatureFailures(index, trust, self.validated_at, clock.now)
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
-        self.on_peer_file: Callable[[ValidatedFile], None] = lambda vouched: None
+        self.on_peer_file: Callable[[ValidatedFile], None] = lambda peer_file: None
         """Receives each file that another member provides."""
         self.is_listed: Callable[[str], Awaitable[bool | None]] = _unknown
         """Whether the signed registry lists a path; None if it cannot show that."""
@@ -212,54 +212,51 @@ class FileCache:
     async def get(
         self,
         path: str,
-        kind: CachePolicy,
+        policy: CachePolicy,
         *,
-        at: str | None = None,
         newer_than: datetime | None = None,
         patient: bool = False,
         listed: ValidatedFile | None = None,
     ) -> CacheResult:
-        """Return a file, fetching it if needed. `at` is its upstream path, if different.
+        """Return a file, fetching it if needed.
 
         A file last validated at or before `newer_than` is revalidated first. Otherwise, only a
         `patient` caller waits for a revalidation while the upstream is slow. `listed` is a copy
         that current lists confirm.
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
-        copy = await self.find(path, kind, at, newer_than, patient=patient, listed=listed)
-        self.count_response(copy, kind)
+        copy = await self.find(path, policy, newer_than, patient=patient, listed=listed)
+        self.count_response(copy, policy)
         return copy
 
-    def count_response(self, copy: CacheResult, kind: CachePolicy) -> None:
+    def count_response(self, copy: CacheResult, policy: CachePolicy) -> None:
         """Count a result of `find` as a response, and as a use of the file."""
         self.answers[copy.state] += 1
-        if copy.state != "miss" or kind.fresh is not None:  # the row has the time of a download
-            self._copies.record_use(copy.row.path, self.now())
+        if copy.state != "miss" or policy.fresh is not None:  # the row has the time of a download
+            self._index.record_use(copy.row.path, self.now())
 
     async def look_up(
-        self, path: str, kind: CachePolicy, newer_than: datetime | None = None
+        self, path: str, policy: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
-        return await self.find(path, kind, _upstream_path(path), newer_than, patient=True)
+        return await self.find(path, policy, newer_than, patient=True)
 
     async def refresh(
         self,
         path: str,
-        kind: CachePolicy,
+        policy: CachePolicy,
         max_age: timedelta = PEER_MAX_AGE,
         wait_s: float = COLD_WAIT_S,
     ) -> CacheResult:
         """Revalidate a file for a background task, unless it was validated within `max_age`."""
-        row = self._copies.get(path)
+        row = self._index.get(path)
         if row is None or self._is_lost(row):
-            return await self.look_up(path, kind)
+            return await self.look_up(path, policy)
         # A validation time in the future comes from a wrong clock, and proves nothing.
         age = self.now() - self.checked_at(row)
         if timedelta() <= age < max_age:
             return CacheResult(row, "hit", age)
-        return await self.revalidate(
-            row, kind, _upstream_path(path), wait_s, max_age, slow_wait_s=kind.slow_wait_s
-        )
+        return await self.revalidate(row, policy, wait_s, max_age, slow_wait_s=policy.slow_wait_s)
 
     async def read(
         self,
@@ -281,9 +278,9 @@ class FileCache:
             self._unreadable.pop(copy.row.path, None)
         return again, await use(again)
 
-    async def repair(self, path: str, kind: CachePolicy, at: str) -> None:
+    async def repair(self, path: str, policy: CachePolicy) -> None:
         """Download a cached file again and wait until it is stored."""
-        await self._fetch(path, kind, at, None, lost=True)
+        await self._fetch(path, policy, None, lost=True)
 
     def was_missing(self, path: str) -> bool:
         """Whether the last request for a path returned 404, however long ago."""
@@ -299,11 +296,11 @@ class FileCache:
             row.checksum in self._storage.damage and self._small.get(row.checksum) is None
         )
 
-    async def _refetched(self, row: CachedFile, kind: CachePolicy, at: str) -> CacheResult:
+    async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         if self.is_missing(row.path):
             return CacheResult(row, "stale", self.age(row))
-        fetch = partial(self.revalidate, row, kind, at, kind.wait_s, slow_wait_s=kind.slow_wait_s)
+        fetch = partial(self.revalidate, row, policy, policy.wait_s, slow_wait_s=policy.slow_wait_s)
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
             copy = await fetch()
             if copy.failed or not self._is_lost(copy.row):
@@ -313,45 +310,44 @@ class FileCache:
     async def find(
         self,
         path: str,
-        kind: CachePolicy,
-        at: str | None = None,
+        policy: CachePolicy,
         newer_than: datetime | None = None,
         *,
         patient: bool,
         listed: ValidatedFile | None = None,
     ) -> CacheResult:
         """Like `get`, without counting a response."""
-        row, at = self._copies.get(path), at or path
+        row = self._index.get(path)
         if row is None:
             try:
-                return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
+                return CacheResult(await self._fetch_on_miss(path, policy), "miss", timedelta())
             except Unreachable as error:
-                if (row := self._copies.get_any(path)) is None or self.trust.accepts(row):
+                if (row := self._index.get_any(path)) is None or self.trust.accepts(row):
                     raise
                 reason = self.trust.describe_refusal(row)
                 raise Unreachable(f"{error}, and {reason}", error.retry_after_s) from None
         if self._is_lost(row):
-            return await self._refetched(row, kind, at)
+            return await self._refetched(row, policy)
         age = self.age(row)
         if newer_than is not None and self.checked_at(row) <= newer_than:
             max_age = min(PEER_MAX_AGE, self.now() - newer_than)
-            return await self.revalidate(row, kind, at, peer_max_age=max_age)
+            return await self.revalidate(row, policy, peer_max_age=max_age)
         if listed is not None and listed.row.checksum == row.checksum:
             age = min(age, max(timedelta(), self.now() - listed.checked_at))
             return CacheResult(row, "hit", age, listed=True)
-        if kind.fresh is None or age < kind.fresh:
-            return CacheResult(row, "hit", age, fresh_for=kind.fresh and kind.fresh - age)
+        if policy.fresh is None or age < policy.fresh:
+            return CacheResult(row, "hit", age, fresh_for=policy.fresh and policy.fresh - age)
         if self._has_failed(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
-        expired = age >= kind.fresh + kind.stale
+        expired = age >= policy.fresh + policy.stale
         # After a 404, the file may have been removed, which is worth waiting for.
-        if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
-            return await self.revalidate(row, kind, at, peer_max_age=kind.fresh)
+        if expired and (patient or path in self._absent or not self._upstream.is_slow(policy.site)):
+            return await self.revalidate(row, policy, peer_max_age=policy.fresh)
         with suppress(Unavailable):  # too many fetches; the next request tries again
-            self._start_fetch(path, kind, at, FETCHES_MAX // 2, kind.fresh)
+            self._start_fetch(path, policy, FETCHES_MAX // 2, policy.fresh)
         return CacheResult(row, "stale", age, failed=expired)
 
-    async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
+    async def _fetch_on_miss(self, path: str, policy: CachePolicy) -> CachedFile:
         until = self._absent.get(path)
         # The 404 may be this node's refusal, from before it began to delegate its fetches.
         if (
@@ -363,17 +359,16 @@ class FileCache:
         failed = self._has_failed(path)
         if failed is not None:
             raise failed.with_traceback(None)
-        fetch = self._start_fetch(path, kind, at, FETCHES_MAX)
+        fetch = self._start_fetch(path, policy, FETCHES_MAX)
         try:
-            return await _wait_for(fetch, kind.wait_s, kind.slow_wait_s)
+            return await _wait_for(fetch, policy.wait_s, policy.slow_wait_s)
         except TimeoutError:
             raise _still_fetching() from None
 
     async def revalidate(
         self,
         row: CachedFile,
-        kind: CachePolicy,
-        at: str,
+        policy: CachePolicy,
         wait_s: float | None = None,
         peer_max_age: timedelta | None = PEER_MAX_AGE,
         *,
@@ -386,7 +381,7 @@ class FileCache:
         try:
             began = self.now()
             while True:
-                fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
+                fetch = self._start_fetch(row.path, policy, FETCHES_MAX // 2, peer_max_age)
                 new = await _wait_for(fetch, wait_s, slow_wait_s)
                 # A fetch that was already running may have accepted an older copy from a member.
                 if fetch.peer_max_age is None:
@@ -398,12 +393,12 @@ class FileCache:
                     break
         except NotFound as error:
             # Object stores report permission errors the same way, so a removal needs confirmation.
-            if kind.removed is not None:
+            if policy.removed is not None:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(2 * wait_s):  # for each of the two lists
-                        if await asyncio.shield(self._confirm_removal(row, kind.removed, error)):
+                        if await asyncio.shield(self._confirm_removal(row, policy.removed, error)):
                             raise
-            unconfirmed = kind.removed is not None or kind.is_list
+            unconfirmed = policy.removed is not None or policy.is_list
             return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
         except (TimeoutError, Unavailable, BadUpstreamResponse):
             return CacheResult(row, "stale", self.age(row), failed=True)
@@ -433,8 +428,7 @@ class FileCache:
     def _start_fetch(
         self,
         path: str,
-        kind: CachePolicy,
-        at: str,
+        policy: CachePolicy,
         limit: int,
         peer_max_age: timedelta | None = PEER_MAX_AGE,
     ) -> _Fetch:
@@ -445,50 +439,49 @@ class FileCache:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
-            progress = Progress() if kind.is_archive else None
+            progress = Progress() if policy.is_archive else None
             fetch = self._fetches[path] = _Fetch(outcome, loop.time(), peer_max_age, progress)
-            self._spawn(self._run(path, kind, at, outcome, peer_max_age))
+            self._spawn(self._run(path, policy, outcome, peer_max_age))
         return fetch
 
     async def _run(
         self,
         path: str,
-        kind: CachePolicy,
-        at: str,
+        policy: CachePolicy,
         outcome: asyncio.Future[CachedFile],
         peer_max_age: timedelta | None,
     ) -> None:
         """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
 
-        def settle(row: CachedFile, vouched: ValidatedFile | None = None) -> None:
+        def settle(row: CachedFile, peer_file: ValidatedFile | None = None) -> None:
             if outcome.done():
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            checked_at = min(vouched.checked_at, self.now()) if vouched else self.now()
+            checked_at = min(peer_file.checked_at, self.now()) if peer_file else self.now()
             self.rejections.end(row, checked_at)
             self.signature_failures.end(path, checked_at)
             self.validations.put(path, Validation(row.checksum, checked_at))
-            self.record_headers(row, vouched.headers if vouched else None)
+            self.record_headers(row, peer_file.headers if peer_file else None)
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
         old = None
         try:
-            old = self._copies.get(path)
+            old = self._index.get(path)
             lost = old is not None and self._is_lost(old)
             # Another member would only return the row of the lost object again.
-            vouched = None if lost else await self._fetch_via_peers(path, kind, peer_max_age)
-            if vouched is None:
-                if kind.prepare is not None:
-                    await kind.prepare(path)
+            peer_file = None if lost else await self._fetch_via_peers(path, policy, peer_max_age)
+            if peer_file is None:
+                if policy.prepare is not None:
+                    await policy.prepare(path)
                 try:
-                    settle(await self._fetch(path, kind, at, settle, lost=lost))
+                    settle(await self._fetch(path, policy, settle, lost=lost))
                     return
                 except NotFound as refusal:
-                    if (vouched := await self._fetch_refused(path, kind, refusal)) is None:
+                    if (peer_file := await self._fetch_refused(path, policy, refusal)) is None:
                         raise
-            await self._adopt(vouched, kind, partial(settle, vouched=vouched))
+            await self._adopt(peer_file, policy, partial(settle, peer_file=peer_file))
         except asyncio.CancelledError:
             self._fetches.pop(path, None)
             outcome.cancel()
@@ -502,30 +495,30 @@ class FileCache:
             self._fetches.pop(path, None)
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
-            if isinstance(error, NotFound) and old is not None and kind.removed is not None:
-                self._confirm_removal(old, kind.removed, error)
+            if isinstance(error, NotFound) and old is not None and policy.removed is not None:
+                self._confirm_removal(old, policy.removed, error)
 
     async def _fetch_refused(
-        self, path: str, kind: CachePolicy, refusal: NotFound
+        self, path: str, policy: CachePolicy, refusal: NotFound
     ) -> ValidatedFile | None:
         """Fetch a listed file through another voter, after a 403 or 404 for this node."""
         may_exist = (
             isinstance(refusal, AccessDenied)
             and path.startswith("packages/")
-            and self._copies.get("names") is None  # the upstream may have no lists
+            and self._index.get("names") is None  # the upstream may have no lists
         )
         if self.coordinator is None or not (may_exist or await self.is_listed(path)):
             return None
         self.coordinator.suspect_upstream()
-        if self._copies.get(path) is None:
+        if self._index.get(path) is None:
             with suppress(NotFound):
                 return await self._fetch_via_peer(
-                    path, kind, PEER_MAX_AGE, (self.coordinator.name,)
+                    path, policy, PEER_MAX_AGE, (self.coordinator.name,)
                 )
         return None
 
     async def _fetch_via_peers(
-        self, path: str, kind: CachePolicy, max_age: timedelta | None
+        self, path: str, policy: CachePolicy, max_age: timedelta | None
     ) -> ValidatedFile | None:
         """Fetch a file through the cluster; None means fetch directly. Raises NotFound.
 
@@ -538,7 +531,7 @@ class FileCache:
         skip: tuple[str, ...] = ()
         while True:
             try:
-                return await self._fetch_via_peer(path, kind, max_age, skip)
+                return await self._fetch_via_peer(path, policy, max_age, skip)
             except NotFound:
                 if await self.is_listed(path) is False:
                     raise
@@ -549,68 +542,68 @@ class FileCache:
                     raise
 
     async def _fetch_via_peer(
-        self, path: str, kind: CachePolicy, max_age: timedelta, skip: tuple[str, ...]
+        self, path: str, policy: CachePolicy, max_age: timedelta, skip: tuple[str, ...]
     ) -> ValidatedFile | None:
         """Fetch a file through the responsible member outside `skip`, if any. Raises NotFound."""
         assert self.coordinator is not None
-        if self._copies.get(path) is None:
-            vouched = await self.coordinator.fetch(
-                path, None, stores_body=self._stores_body(kind), skip=skip
+        if self._index.get(path) is None:
+            peer_file = await self.coordinator.fetch(
+                path, None, stores_body=self._stores_body(policy), skip=skip
             )
         elif self.coordinator.peer_for(path, skip) is None:
             return None
         else:
-            with self._upstream.measure(kind.site, path) as responded:
-                vouched = await self.coordinator.fetch(path, self.now() - max_age, skip=skip)
-                if vouched is not None:
+            with self._upstream.measure(policy.site, path) as responded:
+                peer_file = await self.coordinator.fetch(path, self.now() - max_age, skip=skip)
+                if peer_file is not None:
                     responded()
-        if vouched is None or not self.trust.accepts(vouched.row):
+        if peer_file is None or not self.trust.accepts(peer_file.row):
             return None
-        self.on_peer_file(vouched)
-        own = self._copies.get(path)
-        if own is not None and own.checksum == vouched.row.checksum:
-            if vouched.checked_at > self.checked_at(own):  # its row may not be replicated yet
-                is_reported = vouched.row.failure_reported_at is not None
+        self.on_peer_file(peer_file)
+        own = self._index.get(path)
+        if own is not None and own.checksum == peer_file.row.checksum:
+            if peer_file.checked_at > self.checked_at(own):  # its row may not be replicated yet
+                is_reported = peer_file.row.failure_reported_at is not None
                 own = self.signature_failures.follow_report(own, is_reported=is_reported)
-            checked_at = max(vouched.checked_at, self.checked_at(own))
-            return ValidatedFile(own, checked_at, headers=vouched.headers)
-        if own is not None and own.fetched_at > vouched.row.fetched_at:
+            checked_at = max(peer_file.checked_at, self.checked_at(own))
+            return ValidatedFile(own, checked_at, headers=peer_file.headers)
+        if own is not None and own.fetched_at > peer_file.row.fetched_at:
             return None  # the member lags, and did not compare its copy with this newer one
-        if vouched.body is not None and sha256(vouched.body) != vouched.row.checksum:
+        if peer_file.body is not None and sha256(peer_file.body) != peer_file.row.checksum:
             return None
-        return vouched
+        return peer_file
 
-    def _stores_body(self, kind: CachePolicy) -> bool:
+    def _stores_body(self, policy: CachePolicy) -> bool:
         """Other kinds are served only once stored, which a full disk on this node would prevent."""
-        return self.writer.is_local and kind.early
+        return self.writer.is_local and policy.early
 
     async def _adopt(
-        self, vouched: ValidatedFile, kind: CachePolicy, settle: Callable[[CachedFile], None]
+        self, peer_file: ValidatedFile, policy: CachePolicy, settle: Callable[[CachedFile], None]
     ) -> None:
         """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
-        row, body, own = vouched.row, vouched.body, self._copies.get(vouched.row.path)
-        if body is not None and self._stores_body(kind):
+        row, body, own = peer_file.row, peer_file.body, self._index.get(peer_file.row.path)
+        if body is not None and self._stores_body(policy):
             await self._store_and_index(row, body, own, settle)
         elif own is None or own.checksum != row.checksum:
             if body is not None:
                 self._small.put(row.checksum, body)
-            self._copies.put(row, own)
+            self._index.put(row, own)
         settle(row)
 
     async def fetch_for_peer(
-        self, path: str, kind: CachePolicy, newer_than: datetime | None, *, stores_body: bool
+        self, path: str, policy: CachePolicy, newer_than: datetime | None, *, stores_body: bool
     ) -> ValidatedFile:
         """Fetch a file for another member, which then writes its row.
 
         Unless that member stores the body itself, this returns once the object is durable here.
         """
-        wait_s = PEER_LIST_WAIT_S if kind.is_list else self._upstream.settings.wait_s
-        if kind.is_archive:  # after a failure, the member would start a second download
-            kind, wait_s = replace(kind, slow_wait_s=math.inf), kind.wait_s
+        wait_s = PEER_LIST_WAIT_S if policy.is_list else self._upstream.settings.wait_s
+        if policy.is_archive:  # after a failure, the member would start a second download
+            policy, wait_s = replace(policy, slow_wait_s=math.inf), policy.wait_s
         if newer_than is None:
-            copy = await self.look_up(path, kind)
+            copy = await self.look_up(path, policy)
         else:
-            copy = await self.refresh(path, kind, self.now() - newer_than, wait_s)
+            copy = await self.refresh(path, policy, self.now() - newer_than, wait_s)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
         body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
@@ -621,28 +614,27 @@ class FileCache:
             return found
         async with asyncio.timeout(COLD_WAIT_S):
             self.writer.hurry()
-            await self._copies.wait_until_stored(path)
+            await self._index.wait_until_stored(path)
             # A downloaded file stays in the index only if it was stored.
-            if copy.state != "miss" or self._copies.get(path) != copy.row:
+            if copy.state != "miss" or self._index.get(path) != copy.row:
                 await open_referenced(self._storage, copy.row.checksum)
         return found
 
     async def _fetch(
         self,
         path: str,
-        kind: CachePolicy,
-        at: str,
+        policy: CachePolicy,
         settle: Callable[[CachedFile], None] | None,
         *,
         lost: bool,
     ) -> CachedFile:
-        old = self._copies.get(path)
+        old = self._index.get(path)
         served = False
 
         def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
-            if kind.has_headers and not served:
+            if policy.has_headers and not served:
                 self.record_headers(row, ReceivedHeaders(row.checksum, self.now(), info.headers))
-            if kind.is_signed:
+            if policy.is_signed:
                 return self.signature_failures.follow_report(row, is_reported=info.reports_failure)
             return row
 
@@ -653,37 +645,39 @@ class FileCache:
             served = True
 
         async def take(fetched: Fetched) -> CachedFile:
-            early = partial(serve_early, fetched.info) if kind.early and settle else None
-            row = await self._accept(path, kind, fetched, old, early, lost=lost)
+            early = partial(serve_early, fetched.info) if policy.early and settle else None
+            row = await self._accept(path, policy, fetched, old, early, lost=lost)
             return received(fetched.info, row)
 
         def unchanged(info: ResponseInfo) -> CachedFile | None:
             if rejected is not None:
                 raise self.rejections.repeat(rejected)
             assert old is not None
-            lacks_headers = kind.has_headers and not info.headers and self.headers.are_expected(old)
-            return None if lacks_headers or _must_verify(old, kind, info) else received(info, old)
+            lacks_headers = (
+                policy.has_headers and not info.headers and self.headers.are_expected(old)
+            )
+            return None if lacks_headers or _must_verify(old, policy, info) else received(info, old)
 
         rejected = None if lost else self.rejections.unchanged(path)
         etag = rejected.etag if rejected else self._etag(old) if old and not lost else None
         request = partial(
             self._upstream.fetch,
-            kind.site,
-            at,
+            policy.site,
+            path.removeprefix("api/"),
             take,
-            size_max=kind.size_max,
-            accept=kind.accept,
-            urgent=old is None or lost or kind.is_list or kind.is_urgent,
-            progress=(self.progress_of(path) or Progress()) if kind.is_archive else None,
+            size_max=policy.size_max,
+            accept=policy.accept,
+            urgent=old is None or lost or policy.is_list or policy.is_urgent,
+            progress=(self.progress_of(path) or Progress()) if policy.is_archive else None,
         )
         try:
             # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
             row = await request(etag=etag, unchanged=unchanged) or await request()
         except NotFound:
-            self._absent[path] = self.now() + kind.absent
+            self._absent[path] = self.now() + policy.absent
             raise
         except HubError as error:
-            if kind.is_signed and isinstance(error, SignatureFailure):
+            if policy.is_signed and isinstance(error, SignatureFailure):
                 self.signature_failures.add(path, error)
             # A cached failure would make clients receive the previous file, which is outdated.
             if not served:
@@ -695,7 +689,7 @@ class FileCache:
     async def _accept(
         self,
         path: str,
-        kind: CachePolicy,
+        policy: CachePolicy,
         fetched: Fetched,
         old: CachedFile | None,
         early: Callable[[CachedFile], None] | None,
@@ -703,17 +697,17 @@ class FileCache:
         lost: bool,
     ) -> CachedFile:
         """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
-        if old and old.checksum == fetched.checksum and not _must_verify(old, kind, fetched.info):
+        if old and old.checksum == fetched.checksum and not _must_verify(old, policy, fetched.info):
             if not lost:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
-            if old.admission or not kind.is_signed:  # or else the key may have changed
+            if old.admission or not policy.is_signed:  # or else the key may have changed
                 await self._store_again(old, fetched, early)
                 return old
         try:
-            verified = await kind.verify(path, fetched, old)
+            verified = await policy.verify(path, fetched, old)
         except BadUpstreamResponse as error:
-            if kind.is_signed:
+            if policy.is_signed:
                 self.rejections.add(path, fetched, error)
             raise
         row = self._row_of(path, fetched, self.now(), verified)
@@ -731,7 +725,7 @@ class FileCache:
             return
         self.headers.put(row.path, msgspec.structs.replace(new, at=min(new.at, now)))
         if new.fields != (old.fields if old else ()):
-            self._copies.on_change(self._copies.key(headers_path(row.path)))
+            self._index.on_change(self._index.key(headers_path(row.path)))
 
     def _etag(self, row: CachedFile) -> str | None:
         checksum, etag = self._etags.get(row.path, (None, None))
@@ -774,16 +768,16 @@ class FileCache:
         if settle is not None and isinstance(held, bytes):
             self._small.put(row.checksum, held)
             if from_memory := self.writer.has_room:
-                self._copies.begin_store(row)
+                self._index.begin_store(row)
                 settle(row)
         try:
             await self._store(held, row.checksum, can_wait=from_memory)
         except BaseException:
-            self._copies.end_store(row)
+            self._index.end_store(row)
             raise
         # A row that was replaced or evicted during the write must not return.
-        if not from_memory or self._copies.is_storing(row):
-            self._copies.put(row, old)
+        if not from_memory or self._index.is_storing(row):
+            self._index.put(row, old)
 
     async def _store(
         self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
@@ -794,13 +788,13 @@ class FileCache:
             await self._storage.keep(held)
 
     async def import_file(
-        self, path: str, kind: CachePolicy, fetched: Fetched, vouched_at: datetime
+        self, path: str, policy: CachePolicy, fetched: Fetched, fetched_at: datetime
     ) -> tuple[CachedFile, bool]:
         """Verify and cache an imported file. Return its row and whether it was newly stored.
 
-        `vouched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
+        `fetched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
         """
-        old = self._copies.get(path)
+        old = self._index.get(path)
         if old is not None and old.checksum == fetched.checksum:
             try:
                 await open_referenced(self._storage, old.checksum)
@@ -808,10 +802,10 @@ class FileCache:
                 await self._store(fetched.held, fetched.checksum)
                 return old, True
             return old, False
-        verified = await kind.verify(path, fetched, old)
+        verified = await policy.verify(path, fetched, old)
         self._absent.pop(path, None)
         self.validations.discard(path)
-        row = self._row_of(path, fetched, min(vouched_at, self.now()), verified)
+        row = self._row_of(path, fetched, min(fetched_at, self.now()), verified)
         await self._store_and_index(row, fetched.held, old)
         return row, True
 
@@ -822,7 +816,7 @@ class FileCache:
         self._failed.pop(path, None)
         self.rejections.discard(path)
         self.signature_failures.discard(path)
-        self._copies.drop(path)
+        self._index.drop(path)
 
     def is_fetching(self, path: str) -> bool:
         """Whether a file is being downloaded or revalidated."""
@@ -853,7 +847,7 @@ class FileCache:
 
     def is_rolled_back(self, path: str) -> bool:
         """Whether the upstream's file was rejected as a rollback, and it has not refused it since."""
-        row, absent_until = self._copies.get(path), self._absent.get(path)
+        row, absent_until = self._index.get(path), self._absent.get(path)
         is_refused = absent_until is not None and self.now() < absent_until
         return row is not None and row.rejected_at is not None and not is_refused
 
@@ -904,7 +898,7 @@ class FileCache:
         self.writer.hurry()
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timings.mirror_last_store_s):
-                await self._copies.wait_until_all_stored()
+                await self._index.wait_until_all_stored()
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
@@ -924,19 +918,15 @@ def _still_fetching() -> Unreachable:
     return Unreachable("the upstream is slow; the file is still being fetched", 5)
 
 
-def _upstream_path(path: str) -> str:
-    return path.removeprefix("api/")
-
-
 async def _unknown(path: str) -> None:
     return None
 
 
-def _must_verify(row: CachedFile, kind: CachePolicy, info: ResponseInfo) -> bool:
+def _must_verify(row: CachedFile, policy: CachePolicy, info: ResponseInfo) -> bool:
     """Whether a response with unchanged content is not enough to confirm a file."""
     if row.admission is None:  # its own signature may be the one that failed
         return row.signature_failed_at is not None
-    return kind.is_signed and row.admission.tls_only and not info.over_tls
+    return policy.is_signed and row.admission.tls_only and not info.over_tls
 
 
 async def _wait_for(fetch: _Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:

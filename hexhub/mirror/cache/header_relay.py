@@ -32,18 +32,18 @@ class HeaderRelay:
         self._cache = cache
 
     async def get(
-        self, path: str, kind: CachePolicy, listed: ValidatedFile | None = None
+        self, path: str, policy: CachePolicy, listed: ValidatedFile | None = None
     ) -> CacheResult:
         """Like `FileCache.get`, with the latest headers. In an outage, they may have expired."""
         cache, row = self._cache, self._index.get(path)
         if row and cache.headers.are_expected(row) and self._is_due(row):
-            kind = replace(kind, is_urgent=True)  # a client may reject the cached copy
-        copy = await cache.find(path, kind, patient=not kind.stale, listed=listed)
+            policy = replace(policy, is_urgent=True)  # a client may reject the cached copy
+        copy = await cache.find(path, policy, patient=not policy.stale, listed=listed)
         if copy.state == "hit" and cache.headers.get(copy.row) is None:
             await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
-            copy = await self._renew(copy, kind)
-        cache.count_response(copy, kind)
+            copy = await self._renew(copy, policy)
+        cache.count_response(copy, policy)
         received = cache.headers.get(copy.row)
         if received is None or not self._expires(received):
             return copy
@@ -69,14 +69,14 @@ class HeaderRelay:
         keys = self._index.get(SIGNING_KEYS)
         return now - keys.fetched_at if keys and keys.fetched_at <= now else timedelta.max
 
-    async def _renew(self, copy: CacheResult, kind: CachePolicy) -> CacheResult:
+    async def _renew(self, copy: CacheResult, policy: CachePolicy) -> CacheResult:
         cache, path = self._cache, copy.row.path
         if copy.state == "hit" or cache.is_fetching(path):
             max_age = min(PEER_MAX_AGE, self._age_of_keys(cache.now()))
-            copy = await cache.revalidate(copy.row, kind, path, peer_max_age=max_age)
+            copy = await cache.revalidate(copy.row, policy, peer_max_age=max_age)
         if copy.state != "stale" and self._is_due(copy.row):
             # The responsible member runs an earlier release, or lacks the headers too.
-            copy = await cache.revalidate(copy.row, kind, path, peer_max_age=None)
+            copy = await cache.revalidate(copy.row, policy, peer_max_age=None)
         if copy.state == "stale":
             await self._copy_from_peers(copy.row, only_responsible=False)
         return copy
@@ -87,8 +87,8 @@ class HeaderRelay:
             return
 
         async def copy_from(member: str) -> None:
-            vouched = await coordinator.cached_copy(member, row.path)
-            self._cache.record_headers(row, vouched.headers if vouched else None)
+            peer_file = await coordinator.cached_copy(member, row.path)
+            self._cache.record_headers(row, peer_file.headers if peer_file else None)
 
         members = (
             [coordinator.peer_for(row.path)]

@@ -54,8 +54,8 @@ class Rejection:
 
 
 class Rejections:
-    def __init__(self, copies: CacheIndex, trust: Trust, now: Callable[[], datetime]) -> None:
-        self._copies = copies
+    def __init__(self, index: CacheIndex, trust: Trust, now: Callable[[], datetime]) -> None:
+        self._index = index
         self._trust = trust
         self._now = now
         self._rejections: LRUCache[str, Rejection] = LRUCache(REJECTIONS_MAX)
@@ -67,11 +67,11 @@ class Rejections:
         if last is not None and is_rollback != (last.accepted_at is not None):
             last = None
         first_at = last.first_at if last else now
-        if is_rollback and (row := self._copies.get(path)) is not None:
+        if is_rollback and (row := self._index.get(path)) is not None:
             # The row carries the period across restarts, and to whichever member fetches next.
             first_at = row.rejected_at or now
             if row.rejected_at is None:
-                self._copies.put(msgspec.structs.replace(row, rejected_at=now))
+                self._index.put(msgspec.structs.replace(row, rejected_at=now))
         accepted_at = first_at + self._period(error) if is_rollback else None
         # One transfer may have been damaged, so only a repeated result saves the next download.
         is_repeated = path in LISTS and last is not None and last.checksum == fetched.checksum
@@ -90,7 +90,7 @@ class Rejections:
         )
 
     def _period(self, error: BadUpstreamResponse) -> timedelta:
-        is_expected = self._copies.upstream != PUBLIC or isinstance(error, Unretired)
+        is_expected = self._index.upstream != PUBLIC or isinstance(error, Unretired)
         return ACCEPTED_AFTER if is_expected else PUBLIC_ACCEPTED_AFTER
 
     @contextmanager
@@ -99,7 +99,7 @@ class Rejections:
         try:
             yield
         except RolledBack as error:
-            row, last = self._copies.get(path), self._rejections.get(path)
+            row, last = self._index.get(path), self._rejections.get(path)
             since = last.first_at if last is not None and last.accepted_at else None
             since = row.rejected_at if row is not None else since
             if since is None or self._now() < since + self._period(error):
@@ -126,8 +126,8 @@ class Rejections:
         """End a rejection, because the upstream served a valid file."""
         self.discard(row.path)
         since = max(filter(None, (row.rejected_at, row.contradicted_at)), default=None)
-        if since is not None and since < checked_at and self._copies.get(row.path) == row:
-            self._copies.put(
+        if since is not None and since < checked_at and self._index.get(row.path) == row:
+            self._index.put(
                 msgspec.structs.replace(
                     row, rejected_at=None, contradicted=(), contradicted_at=None
                 )
@@ -148,5 +148,5 @@ class Rejections:
         return sorted(found, key=lambda each: each.path)
 
     def _conditions(self) -> tuple[object, ...]:
-        checksums = (row.checksum if row else None for row in map(self._copies.get, LISTS))
+        checksums = (row.checksum if row else None for row in map(self._index.get, LISTS))
         return (*checksums, self._trust.admits_tls)

@@ -48,14 +48,14 @@ async def _revalidate(mirror: Mirror, path: str) -> FileResult:
             get = installs.get if folder == "installs" else builds.get
             copy = await wait_for_download(mirror, path, lambda: get(mirror.verified, file))
         else:
-            kind = await mirror.cache_policy(path)
-            since = mirror.now() if kind.fresh is not None else None
-            copy = await mirror.mirrored.look_up(path, kind, since)  # not a use, for the quota
+            policy = await mirror.cache_policy(path)
+            since = mirror.now() if policy.fresh is not None else None
+            copy = await mirror.cache.look_up(path, policy, since)  # not a use, for the quota
     except HubError as error:
         unlisted = isinstance(error, NotFound)
-        if mirror.copies.get_any(path) is None or (is_build and unlisted):
+        if mirror.index.get_any(path) is None or (is_build and unlisted):
             return FileResult(path, "obsolete", "the upstream removed or replaced it")
-        if unlisted and (mirror.copies.get(path) or mirror.names.withheld_among([file])):
+        if unlisted and (mirror.index.get(path) or mirror.names.withheld_among([file])):
             return FileResult(path, "obsolete", "its name is withheld")
         # This node no longer accepts the cached entry, so only the list can confirm a removal.
         if unlisted and folder == "packages" and await mirror.names.is_unlisted(file):

@@ -35,7 +35,7 @@ async def fetch_lists(mirror: Mirror) -> list[FileResult]:
         await _fetch(mirror, "versions", lambda: mirror.listing("versions")),
     ]
     if not mirror.is_public:  # a vendor refuses its missing lists with any status
-        is_listless = all(mirror.copies.get(each.path) is None for each in results)
+        is_listless = all(mirror.index.get(each.path) is None for each in results)
     else:
         is_missing = all(each.status == "missing" for each in results)
         is_listless = is_missing and await mirror.releases.has_no_lists()
@@ -53,7 +53,7 @@ async def fetch_release(
     results = [await _fetch_entry(mirror, name)]
     path = f"tarballs/{name}-{version}.tar"
     tarball = await _fetch(mirror, path, lambda: mirror.tarball(name, version))
-    row = mirror.copies.get(path) if tarball.status in ("fetched", "had") else None
+    row = mirror.index.get(path) if tarball.status in ("fetched", "had") else None
     if row is not None and checksum and checksum != row.checksum.hex():
         tarball = FileResult(path, "failed", "the checksum does not match the lock file")
     elif row is not None and row.removed_at is not None:
@@ -125,7 +125,7 @@ async def _commit(mirror: Mirror, results: list[FileResult]) -> list[FileResult]
     except ClusterError as error:
         failed, why = cached, f"it could not be recorded ({error}); run hexhub doctor, then retry"
     else:
-        failed = [path for path in cached if mirror.copies.get(path) is None]
+        failed = [path for path in cached if mirror.index.get(path) is None]
         why = "it was evicted during the prefetch; check the mirror quota, then retry"
     return [
         FileResult(each.path, "failed", why) if each.path in failed else each for each in results
@@ -140,7 +140,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
 
     async def load(name: str) -> list[wire.RegistryRelease]:
         if mirror.names.source(name) is PackageSource.HOSTED:
-            with mirror.copies.store.view() as view:
+            with mirror.index.store.view() as view:
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
         try:
@@ -166,14 +166,14 @@ async def wait_for_download(
     try:
         return await get()
     except Unreachable:
-        if not mirror.mirrored.is_fetching(path):
+        if not mirror.cache.is_fetching(path):
             raise
     await _until_fetched(mirror, path)
     return await get()
 
 
 async def _until_fetched(mirror: Mirror, path: str) -> None:
-    while mirror.mirrored.is_fetching(path):  # noqa: ASYNC110
+    while mirror.cache.is_fetching(path):  # noqa: ASYNC110
         await asyncio.sleep(POLL_S)
 
 
@@ -182,7 +182,7 @@ async def _verdicts(mirror: Mirror, known: KnownPackage) -> PackageVerdicts:
     verdicts = await mirror.verdicts.of_package(known)
     if verdicts.error is not None and known.entry is not None:
         path = f"tarballs/{known.name}-{upstream_licenses.newest(known.entry).version}.tar"
-        if mirror.mirrored.is_fetching(path):
+        if mirror.cache.is_fetching(path):
             await _until_fetched(mirror, path)
             return await mirror.verdicts.of_package(known)
     return verdicts
@@ -190,7 +190,7 @@ async def _verdicts(mirror: Mirror, known: KnownPackage) -> PackageVerdicts:
 
 def _is_own_release(mirror: Mirror, name: str, version: str, checksum: str | None) -> bool:
     """Whether a locked release is this hub's own. A rebar.lock names no organization."""
-    with mirror.copies.store.view() as view:
+    with mirror.index.store.view() as view:
         claims = package_sources.claims(view, name)
         found = (
             packages.get_release(view, each.repository, name, version) for each in claims.packages
@@ -214,7 +214,7 @@ async def _fetch_entry(mirror: Mirror, name: str) -> FileResult:
 async def _fetch(
     mirror: Mirror, path: str, get: Callable[[], Awaitable[CacheResult]]
 ) -> FileResult:
-    had = mirror.copies.get(path) is not None
+    had = mirror.index.get(path) is not None
     try:
         copy = await wait_for_download(mirror, path, get)
         await mirror.require_stored(copy.row)

@@ -34,7 +34,7 @@ RETRY_MAX = timedelta(hours=12)
 BATCH_MAX = 200
 """Limit per run on changed packages, on just used ones, and on overdue ones."""
 CONCURRENCY = 4
-ROWS_AT_ONCE = 50
+BATCH_ROWS = 50
 IDLE_RUN_S = 300.0
 
 
@@ -74,7 +74,7 @@ class PackageRefresher:
     async def _due(self) -> list[str]:
         """Return the packages that a revalidation could bring into agreement with the lists."""
         due = []
-        async for rows in self._files.index.batches(PACKAGES, ROWS_AT_ONCE, pause_s=0.001):
+        async for rows in self._files.index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
             due += [row.path for row in rows if await self._is_due(row)]
         self._retries = {path: self._retries[path] for path in due if path in self._retries}
         now = self._cache.now()
@@ -98,7 +98,7 @@ class PackageRefresher:
             return []
         self._attempts = {path: at for path, at in self._attempts.items() if now - at < AFTER_USE}
         found = []
-        async for rows in index.batches(PACKAGES, ROWS_AT_ONCE, pause_s=0.001):
+        async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
             for row in rows:
                 if self._cache.age(row) >= REVALIDATE_AFTER and row.path not in self._attempts:
                     used_at = index.recorded_use(row.path)

@@ -53,7 +53,7 @@ class PrivateNames:
         self._upstream = upstream
         self._files = files
         self.hosted_copies = HostedCopies(upstream, files)
-        self._copies = files.index
+        self._index = files.index
         self._store = store = files.index.store
         self._now = files.cache.now
         self._is_public = upstream.name == PUBLIC
@@ -118,7 +118,7 @@ class PrivateNames:
         is_hosted = not self._is_public and name.lower() in self.hosted
         if not (is_hosted or await self.is_known_elsewhere(name)):
             return
-        if name in self.declared or self._copies.get_any(f"packages/{name}") is not None:
+        if name in self.declared or self._index.get_any(f"packages/{name}") is not None:
             return
         if self._is_public:
             with self._store.view() as view:
@@ -170,7 +170,7 @@ class PrivateNames:
         because otherwise a missing package may simply be new. Raises NotFound for a withheld name.
         """
         self.require_public(name)
-        if self._copies.get("names") is None and self._has_documents(name):
+        if self._index.get("names") is None and self._has_documents(name):
             return True  # without a list, the lookup would fail during an outage
         try:
             copy, entries = await self._files.entries("names")
@@ -182,10 +182,10 @@ class PrivateNames:
 
     def _has_documents(self, name: str) -> bool:
         """Whether an API response about a package or one of its releases is cached."""
-        path, copies = f"api/packages/{name}", self._copies
+        path, index = f"api/packages/{name}", self._index
         with self._store.view() as view:
-            below = next(copies.scan(view, f"{path}/"), None)
-        return copies.get(path) is not None or (
+            below = next(index.scan(view, f"{path}/"), None)
+        return index.get(path) is not None or (
             below is not None and below.path.startswith(f"{path}/")
         )
 
@@ -194,7 +194,7 @@ class PrivateNames:
 
         Cached files of any age prove that it has, and only a current, complete list that it has not.
         """
-        if self._copies.get_any(f"packages/{name}") is not None:
+        if self._index.get_any(f"packages/{name}") is not None:
             return "exists"
         entries, is_current = await self._listed_names()
         if entries is not None and is_current and entries.proves_absent(name):
@@ -228,7 +228,7 @@ class PrivateNames:
         return entries is not None and entries.proves_absent(name)
 
     async def _cached_list(self) -> ListEntries | None:
-        row = self._copies.get("names")
+        row = self._index.get("names")
         try:
             return await self._files.read_list(row) if row else None
         except HubError:

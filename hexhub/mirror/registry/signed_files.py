@@ -45,19 +45,19 @@ EARLIER_KEY = FileAdmission(key="unknown")
 class SignedFiles:
     def __init__(
         self,
-        copies: CacheIndex,
-        mirrored: FileCache,
+        index: CacheIndex,
+        cache: FileCache,
         storage: Storage,
         small: SmallBlobs,
         detection: HubDetection,
     ) -> None:
         self._detection = detection
-        self.index = copies
-        self.cache = mirrored
+        self.index = index
+        self.cache = cache
         self._storage = storage
         self._small = small
-        self.trust = mirrored.trust
-        self._repository = mirrored.upstream_name
+        self.trust = cache.trust
+        self._repository = cache.upstream_name
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}

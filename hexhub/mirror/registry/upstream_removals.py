@@ -48,22 +48,22 @@ class UpstreamRemovals:
     def __init__(self, files: SignedFiles, facts: PackageFacts, detection: HubDetection) -> None:
         self._detection = detection
         self._files = files
-        self._copies = files.index
-        self._mirrored = files.cache
+        self._index = files.index
+        self._cache = files.cache
         self._facts = facts
         self._disputes: LRUCache[str, _Dispute] = LRUCache(DISPUTES_MAX)
 
     def get(self, name: str, version: str) -> UpstreamRemoval | None:
         """Return the record of a removal. `KnownPackage` decides whether it still applies."""
         found = self._facts.store.get(name).removals.get(version)
-        if found is None and (row := self._copies.get(_tarball(name, version))) and row.removed_at:
+        if found is None and (row := self._index.get(_tarball(name, version))) and row.removed_at:
             return self.new_record(name, version, row.removed_at)  # marked before 0.4.0
         return found
 
     def new_record(self, name: str, version: str, at: datetime) -> UpstreamRemoval:
         """Build the record of a removal whose tarball checksum is unknown."""
         return UpstreamRemoval(
-            upstream=self._copies.upstream, package=name, version=version, confirmed_at=at
+            upstream=self._index.upstream, package=name, version=version, confirmed_at=at
         )
 
     def disputed_state(self, name: str, version: str) -> State | None:
@@ -79,14 +79,14 @@ class UpstreamRemovals:
         if dispute is not None and dispute.listed:
             return dispute.listed - dispute.served
         # The row carries the contradiction across restarts, and to the other members.
-        row = self._copies.get(f"packages/{name}")
-        if row and row.contradicted_at and self._mirrored.checked_at(row) <= row.contradicted_at:
+        row = self._index.get(f"packages/{name}")
+        if row and row.contradicted_at and self._cache.checked_at(row) <= row.contradicted_at:
             return frozenset(row.contradicted)
         return frozenset()
 
     def _current_dispute(self, name: str) -> _Dispute | None:
-        row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
-        if row is None or dispute is None or self._mirrored.checked_at(row) > dispute.checked_at:
+        row, dispute = self._index.get(f"packages/{name}"), self._disputes.get(name)
+        if row is None or dispute is None or self._cache.checked_at(row) > dispute.checked_at:
             return None
         return dispute
 
@@ -108,10 +108,10 @@ class UpstreamRemovals:
 
         Such a list cannot confirm a removal, but it shows that the response is not an outage.
         """
-        if not isinstance(error, Unchecked) and not any(map(self._mirrored.is_rolled_back, LISTS)):
+        if not isinstance(error, Unchecked) and not any(map(self._cache.is_rolled_back, LISTS)):
             return
         with suppress(HubError):
-            if (row := self._copies.get(f"packages/{name}")) is not None:
+            if (row := self._index.get(f"packages/{name}")) is not None:
                 cached = versions_of(await self._files.read_package(row))
                 if self._detection.is_hub:  # its lists still have the releases that it blocks
                     self._note_served(name, served, cached)
@@ -121,15 +121,15 @@ class UpstreamRemovals:
                     self.record_omitted({name: cached - served - known})
 
     def _note_served(self, name: str, served: Set[str], listed: Set[str]) -> None:
-        if (row := self._copies.get(f"packages/{name}")) is not None:
-            checked_at = self._mirrored.checked_at(row)
+        if (row := self._index.get(f"packages/{name}")) is not None:
+            checked_at = self._cache.checked_at(row)
             self._disputes[name] = _Dispute(checked_at, served, listed)
-            self._copies.invalidate(row.path)  # verdicts depend on disputes
+            self._index.invalidate(row.path)  # verdicts depend on disputes
             versions = tuple(sorted(listed - served))
             is_expired = row.contradicted_at is not None and row.contradicted_at < checked_at
             if listed and (versions != row.contradicted or is_expired):
-                since = self._mirrored.now() if versions else None
-                self._copies.put(
+                since = self._cache.now() if versions else None
+                self._index.put(
                     msgspec.structs.replace(row, contradicted=versions, contradicted_at=since)
                 )
 
@@ -142,7 +142,7 @@ class UpstreamRemovals:
         removals = self._facts.store.get(name).removals
         # An entry has no date, so an older one can look like an unretirement or a new release.
         restores = any(
-            version in removals or _tarball(name, version) in self._copies.removed
+            version in removals or _tarball(name, version) in self._index.removed
             for version in versions_of(new) - (versions_of(old) if old else set())
         )
         if before is not None:
@@ -183,14 +183,14 @@ class UpstreamRemovals:
             if (release := known.releases.get(version)) is None:
                 continue
             if row.checksum != release.outer_checksum:
-                self._mirrored.evict(row.path)
+                self._cache.evict(row.path)
             elif row.removed_at is not None:
-                self._copies.put(msgspec.structs.replace(row, removed_at=None))
+                self._index.put(msgspec.structs.replace(row, removed_at=None))
 
     def unmark_restored(self, known: KnownPackage) -> None:
         """Clear the marks of removals that have ended, which a list alone can cause."""
         for version in self._facts.store.get(known.name).removals.keys() - known.removed.keys():
-            row = self._copies.get(_tarball(known.name, version))
+            row = self._index.get(_tarball(known.name, version))
             if row and row.removed_at and known.as_of and row.removed_at <= known.as_of:
                 self.update_tarballs(known, {version: row})
 
@@ -206,7 +206,7 @@ class UpstreamRemovals:
         served = versions_of(new)
         missing = [
             msgspec.structs.replace(
-                self.new_record(new.name, version, self._mirrored.now()),
+                self.new_record(new.name, version, self._cache.now()),
                 checksum=row.checksum,
                 listed_at=row.fetched_at,
             )
@@ -239,7 +239,7 @@ class UpstreamRemovals:
         if partial_marks.is_partial(entry.package):  # the earlier entries had more releases
             records = self._facts.store.get(name := entry.package.name)
             seen = {v for v, each in records.facts.items() if each.entry_at and each.entry_at < at}
-            seen.update(v for v, row in self._copies.tarballs(name).items() if row.fetched_at < at)
+            seen.update(v for v, row in self._index.tarballs(name).items() if row.fetched_at < at)
             missing = seen - remaining - records.removals.keys()
             self.record(self.new_record(name, version, at) for version in sorted(missing))
 
@@ -263,28 +263,28 @@ class UpstreamRemovals:
 
     def record_omitted(self, omitted: Mapping[str, Set[str]]) -> None:
         """Record that the list stopped showing releases. A stale entry then cannot hide that."""
-        store, now = self._facts.store, self._mirrored.now()
+        store, now = self._facts.store, self._cache.now()
         listing = ReleaseListing(listed=False, since=now, at=now)
         store.put(
             msgspec.structs.replace(store.blank(name, version), listing=listing)
             for name, versions in omitted.items()
-            if resource_path.parse(f"packages/{name}") and self._copies.get(f"packages/{name}")
+            if resource_path.parse(f"packages/{name}") and self._index.get(f"packages/{name}")
             for version in versions
         )
 
     def mark_files(self, record: UpstreamRemoval) -> bool:
         """Mark a removed release's tarball and evict its docs. Return whether it has a tarball."""
         docs = f"docs/{record.package}-{record.version}.tar.gz"
-        if self._copies.get(docs) is not None:
-            self._mirrored.evict(docs)
-        row = self._copies.get_any(_tarball(record.package, record.version))
+        if self._index.get(docs) is not None:
+            self._cache.evict(docs)
+        row = self._index.get_any(_tarball(record.package, record.version))
         if row is None:
             return False
         if record.checksum not in (None, row.checksum):
-            self._mirrored.evict(row.path)  # republished before its removal
+            self._cache.evict(row.path)  # republished before its removal
             return False
         if row.removed_at is None:
-            self._copies.put(msgspec.structs.replace(row, removed_at=record.confirmed_at))
+            self._index.put(msgspec.structs.replace(row, removed_at=record.confirmed_at))
         return True
 
     async def evict_if_removed(self, row: CachedFile, error: NotFound) -> bool:
@@ -301,10 +301,10 @@ class UpstreamRemovals:
             listed = await self._listed(name)
         except HubError as failure:
             # A vendor's 403 may be a lapsed license.
-            if disputes or (row.path.startswith("packages/") and self._copies.upstream == PUBLIC):
+            if disputes or (row.path.startswith("packages/") and self._index.upstream == PUBLIC):
                 await self._contradict_without_lists(name, frozenset(), failure)
             return False
-        kind, _, about = rest.partition("/")
+        policy, _, about = rest.partition("/")
         versions = _versions(listed)
         if disputes:
             # The lists refute the 404, but not an earlier response that omitted releases.
@@ -313,21 +313,21 @@ class UpstreamRemovals:
             # An upstream hub serves its lists, but refuses a package if it blocks every release.
             self._note_served(name, frozenset(), versions)
         version = about.partition("/")[0]
-        if listed and versions and not (kind == "releases" and listed.proves_absent(version)):
+        if listed and versions and not (policy == "releases" and listed.proves_absent(version)):
             return False
         if not versions:
             with suppress(HubError):
-                if (entry := self._copies.get(f"packages/{name}")) is not None:
+                if (entry := self._index.get(f"packages/{name}")) is not None:
                     self.record_omitted({name: versions_of(await self._files.read_package(entry))})
-            if isinstance(error, AccessDenied) and self._copies.upstream != PUBLIC:
+            if isinstance(error, AccessDenied) and self._index.upstream != PUBLIC:
                 return False  # a lapsed license looks like this; the gate still does not pass
-            await self.evict_package(name, self._mirrored.now())
-        self._mirrored.evict(row.path)
+            await self.evict_package(name, self._cache.now())
+        self._cache.evict(row.path)
         return True
 
     async def evict_package(self, name: str, at: datetime) -> None:
         """Record that all cached releases of a package were removed, and evict its entry."""
-        row = self._copies.get(f"packages/{name}")
+        row = self._index.get(f"packages/{name}")
         if row is None:
             return
         try:
@@ -338,7 +338,7 @@ class UpstreamRemovals:
         else:
             self.record_missing(entry, frozenset(), at)
         self._facts.before_eviction(row)
-        self._mirrored.evict(row.path)
+        self._cache.evict(row.path)
 
     async def _listed(self, name: str) -> ListedPackage | None:
         """Return a package's entries in the current upstream lists; None if it is unlisted.

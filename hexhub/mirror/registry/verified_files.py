@@ -48,21 +48,21 @@ REFETCH_INTERVAL = timedelta(seconds=5)
 class VerifiedFiles(SignedFiles):
     def __init__(
         self,
-        copies: CacheIndex,
-        mirrored: FileCache,
+        index: CacheIndex,
+        cache: FileCache,
         storage: Storage,
         small: SmallBlobs,
         facts: FactStore,
         detection: HubDetection,
     ) -> None:
-        super().__init__(copies, mirrored, storage, small, detection)
+        super().__init__(index, cache, storage, small, detection)
         self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
         """The checksum and admission of each package's latest verified download."""
         self.facts = PackageFacts(self, facts)
         self.removals = UpstreamRemovals(self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
-        mirrored.on_peer_file = self._note_peer_file
-        mirrored.is_listed = self._is_listed
+        cache.on_peer_file = self._note_peer_file
+        cache.is_listed = self._is_listed
         self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
@@ -111,11 +111,11 @@ class VerifiedFiles(SignedFiles):
                 return True if checksum_of(await self.read_package(row), version) else None
         return True if path in ("names", "versions") and self.index.get(path) else None
 
-    def _note_peer_file(self, vouched: ValidatedFile) -> None:
-        self.facts.store.put(vouched.removals)
-        folder, _, name = vouched.row.path.partition("/")
+    def _note_peer_file(self, peer_file: ValidatedFile) -> None:
+        self.facts.store.put(peer_file.removals)
+        folder, _, name = peer_file.row.path.partition("/")
         if folder == "packages":
-            self._downloaded[name] = (vouched.row.checksum, vouched.row.admission)
+            self._downloaded[name] = (peer_file.row.checksum, peer_file.row.admission)
 
     async def _verify_package(
         self, path: str, fetched: Fetched, old: CachedFile | None

@@ -89,7 +89,7 @@ class UpstreamLicenses:
         path = f"packages/{name}"
         try:
             await self._names.require_requestable(name)
-            copy = await self._files.cache.get(f"api/{path}", self._files.document, at=path)
+            copy = await self._files.cache.get(f"api/{path}", self._files.document)
         except NotFound:
             return None
         return await self.read(copy.row)

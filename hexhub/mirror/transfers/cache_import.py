@@ -43,7 +43,7 @@ class CacheImport:
         cache_policy: Callable[[str], Awaitable[CachePolicy]],
     ) -> None:
         self._files = files
-        self._copies = files.index
+        self._index = files.index
         self._cache = files.cache
         self._removals = files.removals
         self._releases = releases
@@ -57,18 +57,18 @@ class CacheImport:
 
         `since` is when the exporting hub downloaded it. Raises NotFound, BadUpstreamResponse.
         """
-        kind = await self._cache_policy(path)
+        policy = await self._cache_policy(path)
         async with self._lock:
             if path.startswith(PACKAGES):
-                return await self._add_package(path, kind, fetched, at)
+                return await self._add_package(path, policy, fetched, at)
             if path.startswith(("tarballs/", "docs/")):
-                return await self._add_archive(path, kind, fetched, at)
+                return await self._add_archive(path, policy, fetched, at)
             before = self._lists_validated_at()
             if path in LISTS:
-                kind = replace(kind, verify=self._verify_list)
+                policy = replace(policy, verify=self._verify_list)
             # The age of the list's content decides how long its retirements contradict an entry.
             since = since if path == "versions" else None
-            result = await self._store_if_newer(path, kind, fetched, at, since)
+            result = await self._store_if_newer(path, policy, fetched, at, since)
             # An export has `versions` last, so repeating an import completes an interrupted run.
             if path == "versions" or self._lists_validated_at() != before:
                 await self._apply_lists()
@@ -103,22 +103,22 @@ class CacheImport:
     async def _store_if_newer(
         self,
         path: str,
-        kind: CachePolicy,
+        policy: CachePolicy,
         fetched: Fetched,
         at: datetime,
         since: datetime | None = None,
     ) -> FileResult:
-        old, expires = self._copies.get(path), kind.fresh is not None
+        old, expires = self._index.get(path), policy.fresh is not None
         if old is not None and expires and self._is_superseded(old, fetched, at):
             when = self._cache.validated_at(old).isoformat(timespec="seconds")
             return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
-        row, stored = await self._cache.import_file(path, kind, fetched, at)
+        row, stored = await self._cache.import_file(path, policy, fetched, at)
         if not stored and path in LISTS:  # the key or the import's options may differ this time
             await self._files.on_thread(lambda: self._files.admit(fetched))
         if expires and (old is None or old != row or at > self._cache.validated_at(row)):
             # `fetched_at` cannot order the copies: it is capped, in case this clock is behind.
             fetched_at = min(since or at, at, self._cache.now())
-            self._copies.put(msgspec.structs.replace(row, fetched_at=fetched_at, validated_at=at))
+            self._index.put(msgspec.structs.replace(row, fetched_at=fetched_at, validated_at=at))
         return FileResult(path, "fetched" if stored else "had")
 
     def _is_superseded(self, old: CachedFile, fetched: Fetched, at: datetime) -> bool:
@@ -126,17 +126,17 @@ class CacheImport:
         return old.checksum != fetched.checksum and (at, fetched.checksum) < ours
 
     async def _add_package(
-        self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
+        self, path: str, policy: CachePolicy, fetched: Fetched, at: datetime
     ) -> FileResult:
         files, name = self._files, path.removeprefix(PACKAGES)
         package, admission = await files.on_thread(lambda: files.admit_package(fetched, name))
         new = EntryEvidence(package, fetched.checksum, at, at)
-        old, lists = self._copies.get(path), await self._lists()
+        old, lists = self._index.get(path), await self._lists()
         before = await files.previous_entry(old)
         if old is not None and self._is_superseded(old, fetched, at):
             if before is not None:
                 await self._learn_from_superseded(old, new, before)
-            return await self._store_if_newer(path, kind, fetched, at)
+            return await self._store_if_newer(path, policy, fetched, at)
         if lists is not None and not self._record_unlisted(new, lists):
             await self._removals.evict_package(name, lists.as_of)
             return FileResult(path, "removed", REMOVED)
@@ -145,10 +145,10 @@ class CacheImport:
             if before is not None:
                 _refuse_rollback(before, new, lists)
             return await files.replace_entry(
-                old, before, new, admission, self._copies.all_tarballs(name)
+                old, before, new, admission, self._index.all_tarballs(name)
             )
 
-        result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
+        result = await self._store_if_newer(path, replace(policy, verify=verify), fetched, at)
         if files.facts.store.get(name).removals:  # a later validation can restore a release
             await self._releases.cached_package(name)
         return result
@@ -159,12 +159,12 @@ class CacheImport:
         """Record what the cached entry would have changed if it had arrived second."""
         self._removals.record_replacement(older, cached)
         known = await self._files.facts.observe(row, [older, cached])
-        retained, current = legacy_flags.encode(known, cached.at), self._copies.get(row.path)
+        retained, current = legacy_flags.encode(known, cached.at), self._index.get(row.path)
         if retained is not None and current is not None and current.checksum == row.checksum:
-            self._copies.put(msgspec.structs.replace(current, retained=retained))
+            self._index.put(msgspec.structs.replace(current, retained=retained))
 
     async def _add_archive(
-        self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
+        self, path: str, policy: CachePolicy, fetched: Fetched, at: datetime
     ) -> FileResult:
         resource = resource_path.parse(path)
         if resource is None:
@@ -172,7 +172,7 @@ class CacheImport:
         status = await self._releases.cached(resource.name, resource.version)
         removal = self._removals.get(resource.name, resource.version)
         if status.state is not State.REMOVED or removal is None:
-            return await self._store_if_newer(path, kind, fetched, at)
+            return await self._store_if_newer(path, policy, fetched, at)
         if resource.kind == "docs" or removal.checksum is None:
             return FileResult(path, "removed", REMOVED)
 
@@ -185,12 +185,12 @@ class CacheImport:
             return Verified(trust.by_tls if is_tls else trust.by_signature)
 
         # The hub would have retained this tarball if the exports had arrived in order.
-        await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
+        await self._store_if_newer(path, replace(policy, verify=verify), fetched, at)
         self._removals.mark_files(removal)
         return FileResult(path, "removed", f"{REMOVED}; retained for lock files")
 
     def _lists_validated_at(self) -> datetime | None:
-        rows = [row for path in LISTS if (row := self._copies.get(path))]
+        rows = [row for path in LISTS if (row := self._index.get(path))]
         return min(map(self._cache.validated_at, rows)) if len(rows) == len(LISTS) else None
 
     async def _lists(self) -> SignedLists | None:
@@ -213,7 +213,7 @@ class CacheImport:
         lists = await self._lists()
         if lists is None:
             return
-        async for (row,) in self._copies.batches(PACKAGES, 1):
+        async for (row,) in self._index.batches(PACKAGES, 1):
             if self._cache.validated_at(row) < lists.as_of:
                 name = row.path.removeprefix(PACKAGES)
                 unreadable = self._files.facts.evidence(row, wire.RegistryPackage(name, ""))

@@ -18,7 +18,7 @@ from hexhub.sites.hexdocs import access_tokens, file_responses
 from hexhub.sites.shared.urls import docs_urls
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
-LEFT_OUT = ("404.html", "search.html")
+OMITTED_PAGES = ("404.html", "search.html")
 
 
 def docs_config(
@@ -62,7 +62,7 @@ async def sitemap(call: Call, place: DocsTarget, release: Release) -> StreamResp
     rows = [
         row.format(base + quote(path, safe="/-._~"), changed)
         for path in sorted(pack.entries)
-        if path.endswith(".html") and path not in LEFT_OUT
+        if path.endswith(".html") and path not in OMITTED_PAGES
     ]
     text = Markup(
         '<?xml version="1.0" encoding="utf-8"?>\n'

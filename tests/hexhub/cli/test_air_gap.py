@@ -176,7 +176,7 @@ async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(
     outside, inside = await world.hub(), await world.hub(offline=True)
     await succeed(outside, "add", "oak")
     mirror, refresh = outside.hub.hub.mirror, bundle._refresh
-    lagging = [mirror.copies.get(path) for path in ("names", "versions")]
+    lagging = [mirror.index.get(path) for path in ("names", "versions")]
     await world.publish("oak", "1.1.0")
     world.advance()
     await succeed(outside, "add", "oak")
@@ -185,7 +185,7 @@ async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(
     async def poll():
         for row in lagging:
             confirmed = msgspec.structs.replace(row, confirmed_at=mirror.now())
-            mirror.copies.put(confirmed, replaces=mirror.copies.get(row.path))
+            mirror.index.put(confirmed, replaces=mirror.index.get(row.path))
 
     def refresh_then_poll(*arguments):
         results = refresh(*arguments)
@@ -216,7 +216,7 @@ async def test_removed_package_is_removed_behind_the_air_gap(world, earlier_rele
             statuses(await succeed(node, "import", newer))["tarballs/evil-1.0.0.tar"] == "removed"
         )
         assert (await findings(node, "evil"), await offered(node, "evil")) == (["removed"], None)
-        assert node.hub.hub.mirror.copies.get("docs/evil-1.0.0.tar.gz") is None
+        assert node.hub.hub.mirror.index.get("docs/evil-1.0.0.tar.gz") is None
 
 
 async def test_lists_from_another_hub_remove_a_release_from_an_older_entry(world):
@@ -280,7 +280,7 @@ async def write_history(world, rng):
 
 
 async def observe(node, releases):
-    copies = node.hub.hub.mirror.copies
+    copies = node.hub.hub.mirror.index
     await copies.flush()
     return {
         "files": {row.path: (row.checksum, row.removed_at is None) for row in copies.all()},
@@ -377,9 +377,9 @@ async def test_import_evicts_a_republished_tarball_without_the_previous_entry(wo
     body = package("oak", "1.0.0", "republished")
     assert (await world.author.post("/api/publish?replace=true", data=body)).status == 200
     world.advance()
-    inside.hub.hub.mirror.mirrored.evict("packages/oak")
+    inside.hub.hub.mirror.cache.evict("packages/oak")
     await succeed(inside, "import", await world.export(outside))
-    assert inside.hub.hub.mirror.copies.get("tarballs/oak-1.0.0.tar") is None
+    assert inside.hub.hub.mirror.index.get("tarballs/oak-1.0.0.tar") is None
 
 
 async def test_offline_add_accepts_a_lock_file_without_the_optional_entries(world):
@@ -411,7 +411,7 @@ async def test_export_is_not_a_use_of_the_documentation(world):
     await world.author.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
     node, path = await world.hub(), "docs/oak-1.0.0.tar.gz"
     await succeed(node, "add", "oak", "--with-docs")
-    copies = node.hub.hub.mirror.copies
+    copies = node.hub.hub.mirror.index
     before = copies.last_used(copies.get(path))
     world.advance()
     await world.export(node)
@@ -459,7 +459,7 @@ async def test_add_and_export_replace_a_lost_object(world):
     await world.publish("oak")
     node = await world.hub()
     await succeed(node, "add", "oak")
-    checksum = node.hub.hub.mirror.copies.get("tarballs/oak-1.0.0.tar").checksum
+    checksum = node.hub.hub.mirror.index.get("tarballs/oak-1.0.0.tar").checksum
     (stored,) = (world.folder / "hub0/data/storage").rglob(checksum.hex())
     for arguments in (("add", "oak"), ("export", str(world.folder / "export.tar"))):
         stored.unlink()
@@ -505,7 +505,7 @@ async def test_quota_evicts_nothing_that_cannot_be_fetched_again(world):
         mirror = node.hub.hub.mirror
         mirror.quota = 1
         await mirror._enforce_quota()
-        assert list(mirror.copies.tarballs("oak")) == remaining
+        assert list(mirror.index.tarballs("oak")) == remaining
 
 
 @pytest.mark.parametrize("upstream", ["unchanged", "unreachable", "removed", "partly removed"])

@@ -36,7 +36,7 @@ class MirrorSite:
         assert response.status == 200, response.body
         mirror = self.node.hub.hub.mirror
         assert mirror is not None
-        await mirror.copies.wait_until_stored(path)
+        await mirror.index.wait_until_stored(path)
         return response.body
 
 
@@ -272,7 +272,7 @@ async def test_an_import_reports_names_that_it_could_not_check_upstream(
 ) -> None:
     mirror = place.node.hub.hub.mirror
     assert mirror is not None
-    mirror.mirrored.evict("names")
+    mirror.cache.evict("names")
     place.between.fault = "reset"
     folder = _folder(tmp_path / "old", "pine")
     done = await place.node("import", "static", folder, "--repository", "acme", "--user", "mara")
@@ -311,11 +311,11 @@ async def test_mirror_commands_report_a_release_that_the_upstream_removed(
     await place.fetch("tarballs/pine-1.0.0.tar")
     mirror = place.node.hub.hub.mirror
     assert mirror is not None
-    row = mirror.copies.get("tarballs/pine-1.0.0.tar")
+    row = mirror.index.get("tarballs/pine-1.0.0.tar")
     assert row is not None
-    mirror.copies.put(msgspec.structs.replace(row, removed_at=datetime(2026, 2, 3, tzinfo=UTC)))
-    mirror.mirrored.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
-    await mirror.copies.flush()
+    mirror.index.put(msgspec.structs.replace(row, removed_at=datetime(2026, 2, 3, tzinfo=UTC)))
+    mirror.cache.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
+    await mirror.index.flush()
     assert "2026-02-03" in (await place.node("mirror", "show", "pine")).out
     assert "1 cached releases no longer exist upstream" in (await place.node("mirror", "stats")).out
     explained = await place.node("rules", "explain", "pine", "1.0.0")

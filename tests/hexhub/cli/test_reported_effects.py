@@ -221,7 +221,7 @@ async def test_a_private_export_needs_a_repository(scene):
 async def test_an_eviction_can_exceed_the_write_buffer(scene, monkeypatch):
     await scene.hub.hub.mirror.flush()
     monkeypatch.setattr(cache_index, "WAITING_MAX", 1)
-    monkeypatch.setattr(mirror_routes, "EVICTED_AT_ONCE", 1)
+    monkeypatch.setattr(mirror_routes, "EVICTION_BATCH_MAX", 1)
     assert len(await value(scene, "mirror evict jason")) == 2
     assert (await scene.node("mirror", "show", "jason")).code == 3
 

@@ -148,7 +148,7 @@ async def test_prefetch_uses_the_upstream_of_each_locked_release(world, lock):
     (world.folder / "project.lock").write_text(lock)
     result = await value(world.node, "mirror", "add", "--lock", str(world.folder / "project.lock"))
     assert f"upstreams/oban/{TARBALL}" in [each["path"] for each in result["files"]]
-    assert world.mirror.copies.get(TARBALL) is not None
+    assert world.mirror.index.get(TARBALL) is not None
     assert world.public.count("oban_pro") == 0
 
 
@@ -159,7 +159,7 @@ async def test_prefetch_skips_public_packages_if_their_mirror_is_disabled(tmp_pa
         await world.add()
         result = await value(world.node, "mirror", "add", "--lock", str(lock))
         assert result["skipped"] == 1
-        assert world.mirror.copies.get(TARBALL) is not None
+        assert world.mirror.index.get(TARBALL) is not None
 
 
 async def test_export_has_a_vendor_only_on_request_and_imports_offline(world, upstream_keys):

@@ -189,14 +189,14 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
         await pair.publish("pine", "1.0.0")
         mirror = pair.hub.hub.mirror
         await pair.get("/packages/pine")
-        await eventually(lambda: not mirror.mirrored.under_way)
-        await mirror.copies._flushing  # writing the row invalidates the cached response
+        await eventually(lambda: not mirror.cache.under_way)
+        await mirror.index._flushing  # writing the row invalidates the cached response
         await pair.get("/packages/pine")
         hits.clear()
         pair.hub.clock.ahead += timedelta(seconds=20)
         assert int((await pair.get("/packages/pine")).headers["Age"]) >= 20
         assert len(hits) == 1
-        mirror.mirrored.evict("packages/pine")
+        mirror.cache.evict("packages/pine")
         assert (await pair.get("/packages/pine")).headers["X-Cache"] == "MISS"
         await pair.get("/packages/pine")
         pair.hub.clock.ahead += timedelta(seconds=61)

@@ -93,9 +93,9 @@ def mirrors(node):
 
 async def settle(node):
     for mirror in mirrors(node):
-        await eventually(lambda: not mirror.mirrored.under_way)  # noqa: B023
+        await eventually(lambda: not mirror.cache.under_way)  # noqa: B023
         await mirror.facts.flush()
-        await mirror.copies.flush()
+        await mirror.index.flush()
 
 
 async def poll(node):

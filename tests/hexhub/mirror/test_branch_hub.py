@@ -328,7 +328,7 @@ async def test_error_pages_do_not_disprove_a_hub(world, first):
 async def test_a_404_does_not_lift_a_central_block(world):
     path, mirror = "/repo/tarballs/oak-1.1.0.tar", world.branch.hub.hub.mirror
     await cache_and_block(world, path)
-    await mirror.verified.removals.evict_if_removed(mirror.copies.get("packages/oak"), NotFound())
+    await mirror.verified.removals.evict_if_removed(mirror.index.get("packages/oak"), NotFound())
     assert (await world.branch.hub.nobody.get(path)).status == 403
 
 

@@ -131,8 +131,8 @@ async def test_upgrade_withholds_deleted_names_except_those_already_served(pair)
             await pair.publish(name, "1.0.0")
     await hub.store.transact(lambda tx: [tx.delete(row) for row in list(tx.scan(FormerName))])
     assert await is_served(pair, "served")  # as under 0.3.0
-    await hub.mirror.copies.wait_until_stored("packages/served")
-    await hub.mirror.copies.flush()
+    await hub.mirror.index.wait_until_stored("packages/served")
+    await hub.mirror.index.flush()
     await PrivateNames(hub.mirror.upstream, hub.mirror.verified).backfill()
     assert [name for name in deleted if await is_served(pair, name)] == ["served"]
     with hub.store.view() as view:

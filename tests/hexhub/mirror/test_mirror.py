@@ -77,7 +77,7 @@ async def test_an_entry_is_fresh_for_a_minute_and_then_revalidated_in_the_backgr
     assert stale.headers["X-Cache"] == "STALE"
     mirror = pair.hub.hub.mirror
     assert mirror is not None
-    await eventually(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.cache.under_way == 0)
     fresh = await pair.get("/packages/pine")
     assert fresh.headers["X-Cache"] == "HIT"
     assert fresh.body == (await pair.upstream.nobody.get("/packages/pine")).body != stale.body
@@ -124,7 +124,7 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     storage, gate = pair.hub.hub.storage, asyncio.Event()
-    keep, mirrored = storage.keep_many, pair.hub.hub.mirror.mirrored  # type: ignore[union-attr]
+    keep, mirrored = storage.keep_many, pair.hub.hub.mirror.cache  # type: ignore[union-attr]
 
     async def slowly(objects: list[Spooled]) -> None:
         await gate.wait()
@@ -149,9 +149,9 @@ async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pa
     body = await pair.publish("pine", "1.0.0")
     hub.timings.mirror_store_delay_s = hub.timings.mirror_last_store_s = 3600
     assert (await pair.get(TARBALL)).body == body
-    assert hub.mirror.mirrored.writer.pending
-    await hub.mirror.mirrored.close()
-    row = hub.mirror.copies.get(TARBALL.lstrip("/"))
+    assert hub.mirror.cache.writer.pending
+    await hub.mirror.cache.close()
+    row = hub.mirror.index.get(TARBALL.lstrip("/"))
     assert await (await hub.storage.open(row.checksum)).read() == body
 
 
@@ -161,8 +161,8 @@ async def test_a_shutdown_does_not_wait_for_a_hanging_disk(pair: Pair, monkeypat
     monkeypatch.setattr(hub.storage, "keep_many", lambda objects: asyncio.Event().wait())
     hub.timings.mirror_last_store_s = 0.01
     assert (await pair.get(TARBALL)).status == 200
-    await hub.mirror.mirrored.close()
-    assert hub.mirror.copies.get(TARBALL.lstrip("/")) is None
+    await hub.mirror.cache.close()
+    assert hub.mirror.index.get(TARBALL.lstrip("/")) is None
 
 
 async def test_a_client_disconnect_does_not_cancel_a_shared_fetch(pair: Pair) -> None:
@@ -298,7 +298,7 @@ async def test_a_delayed_cache_write_does_not_restore_a_replaced_release(
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
     pair.hub.clock.ahead = timedelta(minutes=5)
     await pair.get("/packages/pine")
-    await eventually(lambda: pair.hub.hub.mirror.mirrored.writer.pending == 0)
+    await eventually(lambda: pair.hub.hub.mirror.cache.writer.pending == 0)
     assert (await pair.get(TARBALL)).body == body
 
 
@@ -351,7 +351,7 @@ async def test_the_circuit_opens_during_an_outage_and_closes_after_it(pair: Pair
 async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
     """Nor is it asked for each of them, and clients that come again by themselves are sent away."""
     pair.between.fault = "reset"
-    mirrored = pair.hub.hub.mirror.mirrored  # type: ignore[union-attr]
+    mirrored = pair.hub.hub.mirror.cache  # type: ignore[union-attr]
     for minute in range(10):
         pair.hub.clock.ahead = timedelta(minutes=minute)
         paths = [f"/tarballs/p{number}-1.0.0.tar" for number in range(20)]

@@ -40,10 +40,10 @@ async def test_cached_mirror_responses_are_identical_and_count_as_hits(cached: P
         first, second = await cached.get(path), await cached.get(path)
         assert first.body == second.body
         assert first.headers["X-Cache"] == second.headers["X-Cache"] == "HIT"
-    before = mirror.mirrored.answers["hit"]
+    before = mirror.cache.answers["hit"]
     for path in PATHS:
         await cached.get(path)
-    assert mirror.mirrored.answers["hit"] >= before + len(PATHS)
+    assert mirror.cache.answers["hit"] >= before + len(PATHS)
 
 
 @pytest.mark.parametrize("path", PATHS[1:])

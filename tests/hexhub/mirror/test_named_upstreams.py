@@ -134,8 +134,8 @@ async def test_quota_evicts_only_the_packages_that_the_license_still_covers(worl
     world.vendor.statuses["/tarballs/oban_web-1.0.0.tar"] = 403
     world.mirror.quota = 1
     await next(task for task in world.mirror.tasks() if task.name == "mirror_quota/oban").step()
-    assert world.mirror.copies.get(TARBALL) is None
-    assert world.mirror.copies.tarballs("oban_web")
+    assert world.mirror.index.get(TARBALL) is None
+    assert world.mirror.index.tarballs("oban_web")
 
 
 async def test_vendor_names_are_neither_served_publicly_nor_sent_to_the_public_upstream(world):
@@ -239,13 +239,13 @@ async def test_release_in_both_repositories_is_public_unless_its_checksum_differ
 async def test_removal_deletes_every_row_and_ignores_a_late_download(world):
     await world.fetch()
     store, old = world.hub.hub.store, world.mirror
-    row = old.copies.get(TARBALL)
+    row = old.index.get(TARBALL)
     for number in range(1500):
-        old.copies.put(with_path(row, f"tarballs/pine-1.0.{number}.tar"))
-    assert await old.copies.flush()
+        old.index.put(with_path(row, f"tarballs/pine-1.0.{number}.tar"))
+    assert await old.index.flush()
     assert (await world.node("upstream", "remove", "oban", "--yes")).code == 0
-    old.copies.put(row)
-    assert await old.copies.flush()
+    old.index.put(row)
+    assert await old.index.flush()
     with store.view() as view:
         assert view.count(CachedFile) == view.count(CachedFileUse) == view.count(NamedUpstream) == 0
     assert (await world.fetch()).status == 404
@@ -264,7 +264,7 @@ async def test_key_survives_a_root_secret_rotation_before_the_restart(world):
 async def test_background_tasks_follow_the_upstreams(world):
     hub = world.hub.hub
     async with hub.tasks.running([hub.upstreams.task(hub.tasks)]):
-        await eventually(lambda: world.mirror.copies.get("names") is not None)
+        await eventually(lambda: world.mirror.index.get("names") is not None)
         assert "mirror_poll/oban" in hub.tasks.statuses
         await hub.store.transact(upstreams.remove, OPERATOR, "oban", hub.now())
         await eventually(lambda: not any("/" in name for name in hub.tasks.statuses))

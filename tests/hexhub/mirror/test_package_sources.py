@@ -164,7 +164,7 @@ async def registry_paths(pair):
 
 
 async def page_paths(pair):
-    browser, copies = Browser(pair.hub), pair.hub.hub.mirror.copies
+    browser, copies = Browser(pair.hub), pair.hub.hub.mirror.index
     await copies.wait_until_stored("tarballs/pine-1.0.0.tar")
     await copies.flush()  # the search reads the tables
     page = await browser.get("/packages/pine")

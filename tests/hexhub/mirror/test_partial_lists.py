@@ -217,7 +217,7 @@ async def test_a_rejected_list_hides_no_fact(world, rejecting, versions, fact):
     assert await download(node, "1.0.0") == 403
     assert await offered(node) == [each for each in BOTH if each not in versions]
     assert await gate(node.hub.nobody, "oak", "1.0.0") != {"passed"}
-    assert mirror(node).mirrored.is_rolled_back("names")
+    assert mirror(node).cache.is_rolled_back("names")
 
 
 async def test_the_advisory_in_a_rejected_entry_applies(world):

@@ -197,7 +197,7 @@ async def test_neither_a_page_nor_a_stopping_node_waits_for_a_slow_download(link
         with pytest.raises(Unreachable, match="still being fetched"):
             await cache_tarball(call, SimpleNamespace(package="large", version="1.0.0"))
         assert not request.done()
-        hub.hub.mirror.mirrored.end_slow_waits()
+        hub.hub.mirror.cache.end_slow_waits()
         link.piece = STEP  # an uninterrupted request would now succeed
         assert (await request).status == 503
         link.is_open = True
@@ -284,7 +284,7 @@ async def test_one_other_member_takes_over_a_download_that_has_stalled(voters, l
     def completed():
         return sum(each.hub.mirror.upstream.results["ok"] for each in others)
 
-    others = [v for v in voters if v.hub.mirror.mirrored.coordinator.peer_for(TARBALL[1:])]
+    others = [v for v in voters if v.hub.mirror.cache.coordinator.peer_for(TARBALL[1:])]
     requests = asyncio.gather(*(each.client.nobody.get(TARBALL) for each in others))
     await link.outlast_the_limit()
     link.piece, before = 0, completed()

@@ -23,7 +23,7 @@ async def cache_all(pair):
     for name in NAMES:
         await pair.publish(name, "1.0.0")
         await pair.get(f"/packages/{name}")
-    await eventually(lambda: pair.hub.hub.mirror.mirrored.under_way == 0)
+    await eventually(lambda: pair.hub.hub.mirror.cache.under_way == 0)
     pair.hub.clock.ahead = timedelta(hours=1)
 
 
@@ -43,7 +43,7 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
 
     pair.hub.timings.slow_upstream_min_s = 60
     pair.between.gate.set()
-    await eventually(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.cache.under_way == 0)
     await pair.get("/packages/p4")
     await eventually(lambda: not mirror.upstream.is_slow("repo"))
 
@@ -94,7 +94,7 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
     settings = mirror_settings(pair.between, upstream_keys)
     async with hubs.running(tmp_path / "restarted", **settings) as hub:
         await hub.nobody.get(path)
-        await eventually(lambda: hub.hub.mirror.mirrored.under_way == 0)
+        await eventually(lambda: hub.hub.mirror.cache.under_way == 0)
     async with hubs.running(tmp_path / "restarted", **settings) as hub:
         calls, release, open_object = Counter(), asyncio.Event(), hub.hub.storage.open
 
@@ -116,7 +116,7 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
         count(signing, "sign")
         count(hub.hub.mirror.trust, "read")
         requests = asyncio.gather(*(hub.nobody.get(path) for _ in range(20)))
-        await eventually(lambda: hub.hub.mirror.mirrored.answers.total() == 20)
+        await eventually(lambda: hub.hub.mirror.cache.answers.total() == 20)
         release.set()
         assert {response.status for response in await requests} == {200}
         assert (calls["open"], calls["sign"]) == (1, 1)
@@ -134,13 +134,13 @@ async def test_removal_takes_effect_although_every_response_outlasts_the_client_
         pair.hub.clock.ahead = timedelta(days=3)
         for path in ("/names", "/versions", "/packages/pine"):
             assert (await pair.get(path)).status == 200
-        await eventually(lambda: mirror.mirrored.under_way == 0)
+        await eventually(lambda: mirror.cache.under_way == 0)
         await Staff(pair).remove("pine", version)
         pair.hub.clock.ahead += timedelta(hours=1)
         mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=0.001))
         pair.between.latency_s = 0.05
         await pair.get("/packages/pine")
-        await eventually(lambda: mirror.mirrored.under_way == 0)
+        await eventually(lambda: mirror.cache.under_way == 0)
         assert (await mirror.releases.cached("pine", "1.0.1")).state is State.REMOVED
 
 
@@ -163,13 +163,13 @@ async def test_slow_lists_alone_do_not_mark_the_upstream_as_slow(pair, monkeypat
 async def test_an_uncached_entry_does_not_use_up_the_wait_for_its_tarball(pair, monkeypatch):
     await pair.publish("pine", "1.0.0")
     mirror, had_entry = pair.hub.hub.mirror, []
-    get = mirror.mirrored.get
+    get = mirror.cache.get
 
     async def spy(path, *arguments, **options):
         if path.startswith("tarballs/"):
-            had_entry.append(mirror.copies.get("packages/pine") is not None)
+            had_entry.append(mirror.index.get("packages/pine") is not None)
         return await get(path, *arguments, **options)
 
-    monkeypatch.setattr(mirror.mirrored, "get", spy)
+    monkeypatch.setattr(mirror.cache, "get", spy)
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
     assert had_entry == [True]

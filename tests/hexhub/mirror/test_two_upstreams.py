@@ -48,12 +48,12 @@ class Mirrors:
 
     async def flush(self):
         for mirror in (self.public, self.vendor):
-            await eventually(lambda: not mirror.mirrored.under_way)  # noqa: B023
-            assert await mirror.copies.flush()
+            await eventually(lambda: not mirror.cache.under_way)  # noqa: B023
+            assert await mirror.index.flush()
 
 
 def paths(mirror):
-    return [row.path for row in mirror.copies.all()]
+    return [row.path for row in mirror.index.all()]
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ async def test_each_mirror_has_its_own_rows_and_the_public_keys_are_plain_paths(
     assert (copy.state, await both.vendor.verified.read(copy.row)) == ("hit", VENDOR_BODY)
     assert paths(both.public) == paths(both.vendor) == PATHS
     # The first use is not recorded if it is written while the file is still being stored.
-    both.vendor.copies.record_use(TARBALL, both.vendor.now() + timedelta(hours=2))
+    both.vendor.index.record_use(TARBALL, both.vendor.now() + timedelta(hours=2))
     await both.flush()
     with both.node.hub.hub.store.view() as view:
         keys = [row.path for row in view.scan(CachedFile)]
@@ -114,15 +114,15 @@ async def test_listings_and_exports_contain_no_file_of_the_other_upstream(both, 
         files = {each.name: archive.extractfile(each).read() for each in archive}
     assert {name for name in files if name.startswith("files/")} == {f"files/{p}" for p in PATHS}
     assert files[f"files/{TARBALL}"] == PUBLIC_BODY
-    assert both.public.copies.get(key) is None
+    assert both.public.index.get(key) is None
     with node.hub.hub.store.view() as view:
-        assert list(both.public.copies.scan(view, "~acme/")) == []
+        assert list(both.public.index.scan(view, "~acme/")) == []
     with pytest.raises(NotFound):
         await both.public.repair(key)
 
 
 async def test_the_use_of_a_file_is_recorded_if_a_flush_precedes_its_row(both):
-    copies, path = both.public.copies, "tarballs/pine-2.0.0.tar"
+    copies, path = both.public.index, "tarballs/pine-2.0.0.tar"
     row, now = replace(copies.get(TARBALL), path=path), both.public.now()
     copies.begin_store(row)
     copies.record_use(path, now)
@@ -139,12 +139,12 @@ async def test_quota_and_garbage_collection_affect_only_their_upstream(both, lim
         key=lambda each: each[0] is not getattr(both, limited),
     )
     for each in (mirror, other):
-        each.copies.record_use(TARBALL, each.now())
+        each.index.record_use(TARBALL, each.now())
     assert await mirror.files_to_evict(len(body)) == []
     mirror.evict(await mirror.files_to_evict(0))
     await both.flush()
     assert (TARBALL in paths(mirror), paths(other)) == (False, PATHS)
-    assert (mirror.copies.recorded_use(TARBALL), bool(other.copies.recorded_use(TARBALL))) == (
+    assert (mirror.index.recorded_use(TARBALL), bool(other.index.recorded_use(TARBALL))) == (
         None,
         True,
     )
@@ -156,11 +156,11 @@ async def test_quota_and_garbage_collection_affect_only_their_upstream(both, lim
 
 async def test_eviction_invalidates_only_its_own_rows_and_responses(both):
     invalidated = []
-    both.vendor.copies.on_change = invalidated.append
+    both.vendor.index.on_change = invalidated.append
     await succeed(both.node, "evict", "pine")
     assert (paths(both.public), paths(both.vendor)) == (["names", "versions"], PATHS)
     assert invalidated == []
-    both.vendor.mirrored.evict(TARBALL)
+    both.vendor.cache.evict(TARBALL)
     assert set(invalidated) == {f"~acme/{TARBALL}", "~acme/tarballs/pine"}
 
 
@@ -172,12 +172,12 @@ async def test_removal_affects_only_its_upstream(both):
     states = [(await m.releases.lookup("pine", "1.0.0")).state for m in (both.vendor, both.public)]
     assert states == [State.REMOVED, State.PRESENT]
     await both.flush()
-    assert (both.vendor.copies.removed, both.public.copies.removed) == ({TARBALL}, set())
-    assert both.public.copies.get(TARBALL).checksum == hashlib.sha256(PUBLIC_BODY).digest()
+    assert (both.vendor.index.removed, both.public.index.removed) == ({TARBALL}, set())
+    assert both.public.index.get(TARBALL).checksum == hashlib.sha256(PUBLIC_BODY).digest()
 
 
 async def test_file_signed_for_the_other_repository_is_rejected(both):
-    body = await both.public.verified.read(both.public.copies.get("packages/pine"))
+    body = await both.public.verified.read(both.public.index.get("packages/pine"))
     file = Fetched.small(body, None)
     assert isinstance(both.public.verified.admit_package(file, "pine")[0], wire.RegistryPackage)
     with pytest.raises(BadUpstreamResponse, match="repository is 'hexpm', not 'acme'"):

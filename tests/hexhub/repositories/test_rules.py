@@ -202,4 +202,4 @@ async def test_package_denied_by_name_is_not_downloaded_for_its_license(pair):
     await rule(pair, "deny", "pine")
     for path in ("/repo/packages/pine", "/tarballs/pine-1.0.0.tar"):
         assert (await pair.get(path)).status == 403
-    assert pair.hub.hub.mirror.copies.get("tarballs/pine-1.0.0.tar") is None
+    assert pair.hub.hub.mirror.index.get("tarballs/pine-1.0.0.tar") is None

@@ -31,8 +31,8 @@ async def found(pair: Pair, text: str) -> list[tuple[str, str]]:
     """What the search finds once everything that is kept is known."""
     mirror = pair.hub.hub.mirror
     assert mirror is not None
-    await eventually(lambda: mirror.mirrored.under_way == 0)
-    await mirror.copies.flush()
+    await eventually(lambda: mirror.cache.under_way == 0)
+    await mirror.index.flush()
     return [(hit.package, hit.version) for hit in await find_hits(pair.hub, text)]
 
 
@@ -58,7 +58,7 @@ async def test_evicted_docs_are_removed_from_search(pair: Pair) -> None:
     assert await found(pair, "kindling") == [("cache", "1.0.0")]
     mirror = pair.hub.hub.mirror
     assert mirror is not None
-    mirror.copies.drop("docs/cache-1.0.0.tar.gz")
+    mirror.index.drop("docs/cache-1.0.0.tar.gz")
     assert await found(pair, "kindling") == []
 
 

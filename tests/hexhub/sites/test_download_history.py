@@ -133,7 +133,7 @@ async def test_cache_hits_are_attributed_to_their_sender(tmp_path, upstream_keys
         await pair.publish("plug", "1.0.0")
         await mara.publish(package("acorn"))
         await download(mara, plug)
-        await eventually(lambda: not hub.hub.mirror.mirrored.under_way)
+        await eventually(lambda: not hub.hub.mirror.cache.under_way)
         await hub.hub.mirror.flush()  # writing the file's row invalidates its cached response
         await download(mara, plug, ACORN)
         await download(nils, ACORN, plug)

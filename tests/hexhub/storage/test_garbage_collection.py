@@ -39,8 +39,8 @@ async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
     ).status == 201
     mirrored = await pair.publish("oak", "1.0.0")
     assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
-    await eventually(lambda: not hub.hub.mirror.mirrored.under_way)
-    await hub.hub.mirror.copies.flush()
+    await eventually(lambda: not hub.hub.mirror.cache.under_way)
+    await hub.hub.mirror.index.flush()
     old = plant(folder, b"old")
     backdate(folder)
     plant(folder, b"upload in progress")
@@ -78,14 +78,14 @@ async def test_mirror_eviction_frees_a_full_disk(pair, monkeypatch):
     hub, mirror, folder = pair.hub, pair.hub.hub.mirror, pair.hub.folder / "data/storage"
     mirrored = await pair.publish("oak", "1.0.0")
     assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
-    await eventually(lambda: not mirror.mirrored.under_way)
-    await mirror.copies.flush()
+    await eventually(lambda: not mirror.cache.under_way)
+    await mirror.index.flush()
     await publish(hub, "acorn")
     backdate(folder)
     set_free_space(monkeypatch, hub, 40 << 20)
 
     mirror.evict(await mirror.files_to_evict(0))
-    await mirror.copies.flush()
+    await mirror.index.flush()
     await run_task(hub, "storage_sweep")
 
     assert not path_of(folder, mirrored).exists()
@@ -126,8 +126,8 @@ async def test_replaced_lists_do_not_count_toward_the_safety_limit(
     await pair.publish("oak", "1.0.0")
     for path in ("/names", "/versions"):
         current = (await pair.get(path)).body
-        await eventually(lambda: not mirror.mirrored.under_way)
-        await mirror.copies.flush()
+        await eventually(lambda: not mirror.cache.under_way)
+        await mirror.index.flush()
         if not has_current:
             path_of(folder, current).unlink()
     used = list(folder.glob("??/*"))

@@ -184,9 +184,9 @@ async def cache_and_lose(pair, *paths):
     await pair.publish("oak", "1.0.0")
     for path in paths:
         assert (await pair.get(path)).status == 200
-    await eventually(lambda: not hub.mirror.mirrored.under_way)
-    await hub.mirror.copies.flush()
-    for row in hub.mirror.copies.all():
+    await eventually(lambda: not hub.mirror.cache.under_way)
+    await hub.mirror.index.flush()
+    for row in hub.mirror.index.all():
         await hub.storage.erase(row.checksum)
     hub.files.small_blobs.__init__()
     hub.mirror.verified._decoded.clear()
@@ -198,7 +198,7 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
     paths = ("/packages/oak", TARBALL, "/names", "/versions")
     await cache_and_lose(pair, *paths)
     mirror = pair.hub.hub.mirror
-    rows = {row.path: row for row in mirror.copies.all()}
+    rows = {row.path: row for row in mirror.index.all()}
 
     class Peer:
         async def fetch(self, path, newer_than):
@@ -207,11 +207,11 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
         async def close(self):
             pass
 
-    mirror.mirrored.coordinator = Peer()
+    mirror.cache.coordinator = Peer()
     pair.hub.clock.ahead = timedelta(seconds=age_s)
     for path in paths:
         assert (await pair.get(path)).status == 200, path
-    await eventually(lambda: not mirror.mirrored.under_way)
+    await eventually(lambda: not mirror.cache.under_way)
     assert await pair.hub.hub.storage.missing(row.checksum for row in rows.values()) == []
     assert pair.hub.hub.storage.damaged == 0
 
@@ -230,7 +230,7 @@ async def test_importing_a_cached_file_restores_its_lost_object(pair):
     await cache_and_lose(pair, TARBALL)
     mirror = pair.hub.hub.mirror
     fetched = Fetched.small((await pair.author.get(TARBALL)).body, None)
-    await mirror.mirrored.import_file(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
+    await mirror.cache.import_file(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
     assert await pair.hub.hub.storage.missing([fetched.checksum]) == []
 
 

@@ -26,7 +26,7 @@ from hexhub.sites.operator.imports.importing import (
 )
 from hexhub.sites.operator.security.advisories import read_advisories
 
-LOOKUPS_AT_ONCE = 16
+LOOKUP_CONCURRENCY = 16
 
 routes = Routes(operator_pipeline)
 
@@ -59,8 +59,8 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
         if each[part]
     ]
     missing = []
-    for start in range(0, len(checksums), LOOKUPS_AT_ONCE):
-        batch = checksums[start : start + LOOKUPS_AT_ONCE]
+    for start in range(0, len(checksums), LOOKUP_CONCURRENCY):
+        batch = checksums[start : start + LOOKUP_CONCURRENCY]
         stored = await asyncio.gather(*(is_stored(call, bytes.fromhex(each)) for each in batch))
         missing += [each for each, found in zip(batch, stored, strict=True) if not found]
     upstream = None if value["releases"] else await _upstream_checksums(call, package)

@@ -38,7 +38,7 @@ routes = Routes(operator_pipeline)
 CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
     fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool}"""
 
-EVICTED_AT_ONCE = 1000
+EVICTION_BATCH_MAX = 1000
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
@@ -68,7 +68,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "upstream": row.upstream,
         "fetched_at": row.fetched_at,
         "removed_at": row.removed_at,
-        "checked_at": mirror.mirrored.validated_at(row),
+        "checked_at": mirror.cache.validated_at(row),
         "used_at": mirror.cached.last_used(row),
         "tls_only": is_tls_only(row),
     }
@@ -207,12 +207,12 @@ async def evict(
 async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota: bool) -> None:
     """The index buffers a limited number of changes, and discards the oldest. Raises Unavailable."""
     evict = mirror.evict_for_quota if for_quota else mirror.evict
-    for start in range(0, len(rows), EVICTED_AT_ONCE):
+    for start in range(0, len(rows), EVICTION_BATCH_MAX):
         if start and not await mirror.flush():
             raise Unavailable(
                 "the eviction is incomplete, because the cluster cannot write: run it again"
             )
-        evict(rows[start : start + EVICTED_AT_ONCE])
+        evict(rows[start : start + EVICTION_BATCH_MAX])
 
 
 @routes.get("/mirror/evicted", allow=READ)
@@ -254,7 +254,7 @@ async def list_rejected(call: Call) -> object:
             "signature_failure": each.is_signature_failure,
         }
         for mirror in call.hub.upstreams.mirrors()
-        for each in mirror.mirrored.rejections.lasting()
+        for each in mirror.cache.rejections.lasting()
     ]
 
 
@@ -285,7 +285,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
         "quota": mirror.quota,
         "removed_upstream": mirror.cached.removed_count,
-        "answers": dict(mirror.mirrored.answers),
+        "answers": dict(mirror.cache.answers),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],
@@ -294,6 +294,6 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
             "circuit": circuit.state,
             "last_error": circuit.last_error or mirror.releases.last_error,
             "requests": dict(mirror.upstream.results),
-            "under_way": mirror.mirrored.under_way,
+            "under_way": mirror.cache.under_way,
         },
     }

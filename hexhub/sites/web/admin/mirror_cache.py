@@ -126,7 +126,7 @@ async def show(call: Call) -> StreamResponse:
         name=name,
         versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
         others=[
-            (row, mirror.cached.last_used(row), mirror.mirrored.checked_at(row))
+            (row, mirror.cached.last_used(row), mirror.cache.checked_at(row))
             for path, row in sorted(rows.items())
             if not path.startswith(("tarballs/", "docs/"))
         ],
@@ -285,7 +285,7 @@ async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
         raise HubError("the upstream request failed; the cached copy was retained")
     for row in _rows(hub, {name}):
         if row.path.startswith("docs/"):
-            await mirror.mirrored.get(row.path, mirror.verified.docs, newer_than=hub.now())
+            await mirror.cache.get(row.path, mirror.verified.docs, newer_than=hub.now())
     return before is None or before.checksum != copy.row.checksum
 
 

@@ -162,7 +162,7 @@ def _mirror(hub: Hub) -> dict[str, Value]:
     state = upstream.state(hub)
     if state is None or hub.mirror is None:
         return {}
-    answers = hub.mirror.mirrored.answers
+    answers = hub.mirror.cache.answers
     mirror_requests = sum(answers.values())
     hits = mirror_requests - answers.get("miss", 0)
     last = state["last_answer"]

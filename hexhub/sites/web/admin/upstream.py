@@ -128,7 +128,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
             for name, label in RESULTS.items()
             if upstream.results.get(name)
         },
-        "under_way": hub.mirror.mirrored.under_way,
+        "under_way": hub.mirror.cache.under_way,
     }
 
 

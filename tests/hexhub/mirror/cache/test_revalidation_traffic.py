@@ -67,7 +67,7 @@ async def test_a_restart_repeats_no_revalidation(world, damaged):
     await poll(node)
     assert take_counts(world) == {2}
     if damaged:
-        await node.hub.hub.mirror.mirrored.validations.save()
+        await node.hub.hub.mirror.cache.validations.save()
         (file,) = (node.hub.folder / "data/mirror").iterdir()
         file.write_bytes(file.read_bytes()[:20])
     await poll(await world.start("hub"))
@@ -82,7 +82,7 @@ async def test_the_gate_does_not_accept_the_age_of_a_running_background_refresh(
         assert await gate(node.hub.nobody, name, "1.0.0") == {"passed"}
         await world.advance(minutes=30)
     world.upstream.set_advisories(name, "1.0.0", Severity.HIGH)
-    refresh = mirror.mirrored.refresh(f"packages/{name}", mirror.verified.package, REVALIDATE_AFTER)
+    refresh = mirror.cache.refresh(f"packages/{name}", mirror.verified.package, REVALIDATE_AFTER)
     background, (_, entry) = await asyncio.gather(refresh, mirror.package(name))
     assert background.age >= timedelta(minutes=30)
     assert entry.advisories
@@ -95,9 +95,9 @@ async def test_an_unstored_entry_from_a_member_verifies_a_tarball(world, monkeyp
 
     nodes = [await world.start_member(name) for name in ("hub1", "hub2")]
     for node in nodes:
-        monkeypatch.setattr(node.hub.hub.mirror.mirrored.writer, "store", full)
+        monkeypatch.setattr(node.hub.hub.mirror.cache.writer, "store", full)
     mirror = nodes[0].hub.hub.mirror
-    name = next(each for each in NAMES if mirror.mirrored.coordinator.peer_for(f"packages/{each}"))
+    name = next(each for each in NAMES if mirror.cache.coordinator.peer_for(f"packages/{each}"))
     await mirror.package(name)
     await settle(nodes[0])
     with pytest.raises(Unavailable, match="the disk is full"):

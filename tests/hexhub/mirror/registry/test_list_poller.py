@@ -29,13 +29,13 @@ def mirror_of(pair) -> Mirror:
 async def poll(pair, *, refresh=False, **later):
     mirror = mirror_of(pair)
     # A served file may still be in its fetch, which a refresh would join despite the later time.
-    await eventually(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.cache.under_way == 0)
     pair.hub.clock.ahead += timedelta(**later)
     await mirror.poller.poll()
     if refresh:
         await mirror.refresher.run()
-    await eventually(lambda: mirror.mirrored.under_way == 0)
-    await mirror.copies.flush()
+    await eventually(lambda: mirror.cache.under_way == 0)
+    await mirror.index.flush()
 
 
 async def upstream_body(pair, path=PINE):
@@ -145,7 +145,7 @@ async def test_removed_package_is_evicted_without_a_client_request(polled):
     for version in ("1.0.1", "1.0.0"):
         await polled.author.delete(f"/api/packages/pine/releases/{version}")
     await poll(polled, seconds=30, refresh=True)
-    assert mirror_of(polled).copies.get("packages/pine") is None
+    assert mirror_of(polled).index.get("packages/pine") is None
     assert (await polled.get(PINE)).status == 404
 
 
@@ -173,18 +173,18 @@ async def test_lists_that_go_back_in_time_expire(polled):
 
 async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
     mirror = mirror_of(polled)
-    old = mirror.copies.get("versions")
+    old = mirror.index.get("versions")
     await release(polled)
     await poll(polled, seconds=30)
-    new = mirror.copies.get("versions")
+    new = mirror.index.get("versions")
 
     async def fetch(path, newer_than, skip):
         return ValidatedFile(old, polled.hub.clock.now()) if path == "versions" else None
 
-    mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
+    mirror.cache.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
     await poll(polled, seconds=30)
-    mirror.mirrored.coordinator = None
-    assert mirror.copies.get("versions") == new != old
+    mirror.cache.coordinator = None
+    assert mirror.index.get("versions") == new != old
 
 
 async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled):
@@ -195,7 +195,7 @@ async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled
     assert 3 <= polled.between.requests[PINE] - 1 <= 7
     polled.between.replayed.clear()
     await poll(polled, hours=1, refresh=True)
-    row = mirror_of(polled).copies.get("packages/pine")
+    row = mirror_of(polled).index.get("packages/pine")
     assert await mirror_of(polled).verified.read(row) == await upstream_body(polled)
 
 
@@ -238,7 +238,7 @@ async def test_response_cache_hits_count_as_use(polled):
         await poll(polled, days=5)
     mirror = mirror_of(polled)
     assert mirror.poller.is_current
-    assert polled.hub.clock.now() - mirror.copies.recorded_use(tarball[1:]) < timedelta(days=6)
+    assert polled.hub.clock.now() - mirror.index.recorded_use(tarball[1:]) < timedelta(days=6)
 
 
 @pytest.mark.parametrize("setting", [{"polling": False}, {"offline": True}])
@@ -299,10 +299,10 @@ async def test_api_responses_of_an_upstream_without_lists_survive_an_outage(pair
 
 async def test_older_row_does_not_inherit_the_validation_time_of_a_newer_one(polled):
     mirror = mirror_of(polled)
-    older = mirror.copies.get("packages/pine")
+    older = mirror.index.get("packages/pine")
     await polled.publish("pine", "1.1.0")
     await poll(polled, minutes=10, refresh=True)
-    assert mirror.copies.get(older.path).checksum != older.checksum
+    assert mirror.index.get(older.path).checksum != older.checksum
     await polled.hub.hub.store.transact(lambda tx: tx.put(older))  # as a delayed 0.3.0 member does
     assert (await polled.get(PINE)).body == await upstream_body(polled)
 

@@ -230,7 +230,7 @@ async def test_a_list_that_catches_up_restores_a_removed_tarball(world):
     await world.advance(minutes=5)
     await poll(world.node)
     assert (await world.user.get(tarball)).status == 200
-    assert world.node.hub.hub.mirror.copies.get(tarball[1:]).removed_at is None
+    assert world.node.hub.hub.mirror.index.get(tarball[1:]).removed_at is None
 
 
 async def test_a_withdrawal_can_be_accepted_after_the_package_was_evicted(world):

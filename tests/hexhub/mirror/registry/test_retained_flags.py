@@ -192,8 +192,8 @@ async def test_replay_does_not_erase_a_second_advisory(replayed):
         found = {status.known.entry.advisories[i].id for i in status.release.advisory_indexes}
         assert found == {"GHSA-1", "GHSA-2"}
     assert "export again after" in (await cache_export.refresh(mirror, "packages/acorn")).why
-    await mirror.copies.flush()
-    with mirror.copies.store.view() as view:
+    await mirror.index.flush()
+    with mirror.index.store.view() as view:
         assert view.get(CachedFile, "packages/acorn").retained is not None
 
 
@@ -208,7 +208,7 @@ async def test_withdrawal_takes_effect_when_the_upstream_confirms_it_a_day_later
 
 async def test_only_evicting_the_path_accepts_a_withdrawal_immediately(replayed):
     mirror = replayed.hub.hub.mirror
-    mirror.evict([mirror.copies.get("packages/acorn")])
+    mirror.evict([mirror.index.get("packages/acorn")])
     assert (await replayed.get(TARBALL)).status == 403
     await mirror.evict_path("packages/acorn")
     assert (await replayed.get(TARBALL)).status == 200
@@ -216,7 +216,7 @@ async def test_only_evicting_the_path_accepts_a_withdrawal_immediately(replayed)
 
 async def test_replay_is_detected_while_the_cached_entry_is_unreadable(pair, earlier, monkeypatch):
     mirror = pair.hub.hub.mirror
-    lost, read_package = mirror.copies.get("packages/acorn"), mirror.verified.read_package
+    lost, read_package = mirror.index.get("packages/acorn"), mirror.verified.read_package
 
     async def read_unless_lost(row, **options):
         if row.checksum == lost.checksum:
@@ -232,9 +232,9 @@ async def test_replay_is_detected_while_the_cached_entry_is_unreadable(pair, ear
 async def test_imports_retain_a_dropped_advisory_in_any_order(pair, earlier, order):
     mirror, path = pair.hub.hub.mirror, "packages/acorn"
     flagged, now = (await pair.get(f"/{path}")).body, mirror.now()
-    mirror.mirrored.evict(path)
+    mirror.cache.evict(path)
     await mirror.facts.flush()
-    await mirror.copies.store.transact(lambda tx: [*map(tx.delete, list(tx.scan(ReleaseFacts)))])
+    await mirror.index.store.transact(lambda tx: [*map(tx.delete, list(tx.scan(ReleaseFacts)))])
 
     async def advisories_after(*exports):
         for body, hours in exports:
@@ -253,7 +253,7 @@ async def test_imports_retain_a_dropped_advisory_in_any_order(pair, earlier, ord
 
 async def test_import_of_another_entry_does_not_end_the_period(replayed):
     mirror, path = replayed.hub.hub.mirror, "packages/acorn"
-    package = await mirror.verified.read_package(mirror.copies.get(path))
+    package = await mirror.verified.read_package(mirror.index.get(path))
     changed = replace(package, advisories=(replace(package.advisories[0], summary="edited"),))
     body = wire.seal(wire.encode_package(changed), replayed.upstream.hub.keys.registry.private)
     result = await mirror.imports.add_file(path, Fetched.small(body, None), mirror.now() + HOUR)

@@ -218,7 +218,7 @@ async def test_cached_tarballs_of_removed_releases_are_marked(
 ) -> None:
     hub = staff.pair.hub
     assert hub.hub.mirror is not None
-    copies = hub.hub.mirror.copies
+    copies = hub.hub.mirror.index
     await staff.remove("larch")
     await staff.later("/packages/larch")
     await eventually(lambda: copies.removed == {"tarballs/larch-1.0.0.tar"})
@@ -251,7 +251,7 @@ async def test_cached_tarballs_of_removed_releases_are_marked(
 async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staff) -> None:
     pair = staff.pair
     assert pair.hub.hub.mirror is not None
-    copies = pair.hub.hub.mirror.copies
+    copies = pair.hub.hub.mirror.index
     cached = copies.get("tarballs/pine-1.1.0.tar")
     assert cached is not None
     copies.put(msgspec.structs.replace(cached, removed_at=pair.hub.hub.now()))
@@ -269,18 +269,18 @@ async def test_changes_apply_to_tarballs_without_the_previous_entry(
 ) -> None:
     pair, mirror = staff.pair, staff.pair.hub.hub.mirror
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
-    await eventually(lambda: not mirror.mirrored.under_way)
+    await eventually(lambda: not mirror.cache.under_way)
     body = tarball("pine", "1.0.0", {"README.md": b"republished"})
     assert (await pair.author.post("/api/publish?replace=true", data=body)).status == 200
     await staff.remove("pine", "1.1.0")
-    row = mirror.copies.get("packages/pine")
+    row = mirror.index.get("packages/pine")
     if previous_entry == "evicted":
         mirror.evict([row])
     else:
-        mirror.copies.put(msgspec.structs.replace(row, checksum=bytes(32)))
+        mirror.index.put(msgspec.structs.replace(row, checksum=bytes(32)))
     assert await staff.later("/packages/pine") == 200
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).body == body
-    assert mirror.copies.get("tarballs/pine-1.1.0.tar").removed_at is not None
+    assert mirror.index.get("tarballs/pine-1.1.0.tar").removed_at is not None
 
 
 @pytest.mark.parametrize("version", [None, "1.1.0"])

@@ -151,7 +151,7 @@ class Model:
         name, hub = self.random.choice(NAMES), self.outside.hub.hub
         if all(release in self.removed for release in self.releases if release[0] == name):
             return
-        if not (self.is_cached or hub.mirror.copies.get(f"packages/{name}")):
+        if not (self.is_cached or hub.mirror.index.get(f"packages/{name}")):
             return  # during a fault, a name without cached evidence is published unchecked
         assert (await self.user.publish(package(name, "9.0.0"))).status == 422
         if name not in self.forked and not (self.upstream.stale or self.upstream.statuses):

@@ -169,7 +169,7 @@ async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
         world.upstream.publish(name, "6.6.6")
     assert await statuses(node, *FILES, "/names", *dropped.values()) == [200] * 7
     await settle(node)
-    index = node.hub.hub.mirror.copies
+    index = node.hub.hub.mirror.index
     for row in () if is_recorded else index.all():
         index.put(msgspec.structs.replace(row, admission=None))
     node = await world.start("hub", upstream_public_key_file=str(file), offline="true")

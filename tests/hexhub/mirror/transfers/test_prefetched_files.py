@@ -62,9 +62,9 @@ async def test_the_quota_evicts_prefetched_files_last_and_removed_ones_never(wor
             await next(task for task in mirror.tasks() if task.name == "mirror_quota").step()
         await settle(node)
         logged = [path for line in logs for path in line.get("paths", ())]
-        return [path for path in PATHS if mirror.copies.get(path)], logged
+        return [path for path in PATHS if mirror.index.get(path)], logged
 
-    size = sum(mirror.copies.get(path).size for path in PATHS)
+    size = sum(mirror.index.get(path).size for path in PATHS)
     assert await enforce(size - 1) == ([REMOVED, PREFETCHED], [])
     assert await omitted(world, node) == []
     assert await enforce(1) == ([REMOVED], [PREFETCHED])

@@ -95,8 +95,8 @@ async def _three_cached_packages(place: AdminSite) -> None:
     for name in ("elm", "fir", "oak"):
         assert (await place.pair.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
     # Answered from memory while the bytes are on their way to the disk, and the rows after them.
-    await eventually(lambda: place.hub.mirror.mirrored.under_way == 0)
-    await place.hub.mirror.copies.flush()
+    await eventually(lambda: place.hub.mirror.cache.under_way == 0)
+    await place.hub.mirror.index.flush()
 
 
 async def test_cached_files_are_listed_by_package_and_version(place: AdminSite) -> None:

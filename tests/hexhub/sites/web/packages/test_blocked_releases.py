@@ -163,8 +163,8 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair)
         await pair.publish("acorn", version)
     _, browser = await signed_in(pair.hub, "reader")
     assert (await pair.get("/tarballs/acorn-2.0.0.tar")).status == 200
-    await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/acorn-2.0.0.tar")
-    await pair.hub.hub.mirror.copies.flush()
+    await pair.hub.hub.mirror.index.wait_until_stored("tarballs/acorn-2.0.0.tar")
+    await pair.hub.hub.mirror.index.flush()
     pair.hub.clock.advance(cached_lists.TTL_S)
     rule = await add_rule(pair.hub, "deny acorn > 1.0.0")
     for path in ("/", "/packages", "/packages?search=acorn"):
@@ -216,7 +216,7 @@ async def test_an_upstream_failure_is_not_reported_as_a_license_violation(pair):
             await pair.publish(name, version)
     for path in ("/names", "/packages/larch", "/tarballs/pine-1.0.0.tar"):
         assert (await pair.get(path)).status == 200
-    await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/pine-1.0.0.tar")
+    await pair.hub.hub.mirror.index.wait_until_stored("tarballs/pine-1.0.0.tar")
     await add_rule(pair.hub, "license deny AGPL-*")
     pair.between.fault, pair.between.only = "503", "tarballs"
     browser = Browser(pair.hub)

@@ -11,8 +11,8 @@ async def test_the_home_page_and_lists_show_cached_upstream_packages(pair: Pair)
         await pair.publish(name, "1.0.0")
     assert (await pair.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 200
     assert pair.hub.hub.mirror is not None
-    await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/pine-1.0.0.tar")
-    await pair.hub.hub.mirror.copies.flush()
+    await pair.hub.hub.mirror.index.wait_until_stored("tarballs/pine-1.0.0.tar")
+    await pair.hub.hub.mirror.index.flush()
     reader = Browser(pair.hub)
     for address in ("/", "/packages"):
         page = (await reader.get(address)).text
