@@ -28,9 +28,10 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
 from hexhub.mirror.registry import key_lists
@@ -380,7 +381,7 @@ class Mirror:
             await self.cache.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
-        await self.cache.save_records()
+        await self.cache.freshness.save()
         await self.index.load_marks()
         await self.facts.flush()
         await self.transparent_use.save()

@@ -21,7 +21,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import HubError, Malformed
 from hexhub.formats.repository import partial_marks, registry as wire
-from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import offline
 from hexhub.mirror.signatures.list_entries import ListEntries

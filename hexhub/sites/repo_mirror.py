@@ -16,7 +16,8 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.mirror.cache.file_cache import CacheResult, headers_path
+from hexhub.mirror.cache.freshness import headers_path
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR

@@ -20,9 +20,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
-import msgspec
 import structlog
 from cachetools import LRUCache
 
@@ -36,114 +35,44 @@ from hexhub.errors import (
     Unreachable,
 )
 from hexhub.formats.crypto.checksum import sha256
-from hexhub.formats.network.time_budgets import ARCHIVE_WAIT_S
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.local_records import (
-    HeaderRecords,
     ReceivedHeaders,
     Validation,
-    ValidationTimes,
 )
 from hexhub.mirror.cache.object_writer import ObjectWriter
+from hexhub.mirror.cache.policies import (
+    COLD_WAIT_S,
+    PEER_MAX_AGE,
+    CachePolicy,
+    CacheResult,
+    Removed,
+    Verified,
+)
 from hexhub.mirror.cache.rejections import Rejections
 from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched
-from hexhub.mirror.client.response_info import Headers, ResponseInfo
-from hexhub.mirror.client.upstream import AccessDenied, Site, Upstream
+from hexhub.mirror.client.response_info import ResponseInfo
+from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
-from hexhub.schema import CachedFile, FileAdmission, RetainedFlags
+from hexhub.schema import CachedFile
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
-State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
-Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable["Verified | None"]]
-"""Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
-
-It returns None for a file that does not depend on the upstream's key.
-"""
-Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
-"""Confirms that the upstream removed a missing file and, if so, evicts related files."""
-
-COLD_WAIT_S = 12.0
-"""Client timeout on a cache miss. Shorter than Hex's own timeout."""
 FETCHES_MAX = 1000
 """Limit on concurrent fetches. Further fetches are rejected; revalidations already at half of it."""
-PEER_MAX_AGE = timedelta(seconds=5)
-"""By default, a copy that the responsible member validated this recently is not revalidated."""
 PEER_LIST_WAIT_S = 8.0
 """How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
 REMEMBERED_MAX = 20_000
-
-
-@dataclass(frozen=True, slots=True)
-class Verified:
-    """The fields that a verification adds to the new row."""
-
-    admission: FileAdmission
-    retained: RetainedFlags | None = None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CachePolicy:
-    """How one kind of file is fetched and cached."""
-
-    site: Site
-    size_max: int
-    verify: Verify
-    fresh: timedelta | None = timedelta(seconds=60)
-    """Freshness lifetime; None if the file never expires."""
-    stale: timedelta = timedelta(seconds=60)
-    """Stale-while-revalidate window after the freshness lifetime."""
-    absent: timedelta = timedelta(seconds=30)
-    """How long a 404 is cached."""
-    accept: str | None = None
-    wait_s: float = COLD_WAIT_S
-    """Client timeout on a cache miss."""
-    is_archive: bool = False
-    """Whether the download may be slow, and is given time for as long as it advances."""
-    slow_wait_s: float = ARCHIVE_WAIT_S
-    """How long one request waits for an archive that advances."""
-    removed: Removed | None = None
-    """If None, the file is still served after an upstream 404: lock files may refer to it."""
-    early: bool = False
-    """Whether small files are served from memory while they are being stored."""
-    is_list: bool = False
-    """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
-    is_urgent: bool = False
-    """Whether a revalidation may use the connections that are reserved for uncached files."""
-    is_signed: bool = False
-    """Whether the hub verifies the file's own signature."""
-    has_headers: bool = False
-    """Whether the upstream's headers are recorded for `HeaderRelay`."""
-    prepare: Callable[[str], Awaitable[object]] | None = None
-    """Runs before this node downloads a path, and not if another member provides the file."""
-
-
-@dataclass(frozen=True, slots=True)
-class CacheResult:
-    """A cached file for a response. `age` counts from when the upstream last confirmed it."""
-
-    row: CachedFile
-    state: State
-    age: timedelta
-    failed: bool = False
-    """Whether revalidation failed."""
-    fresh_for: timedelta | None = None
-    """How much longer a hit stays fresh; None if it never expires."""
-    listed: bool = False
-    """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
-    deadline: datetime | None = None
-    """When the response's verdict or headers expire, even if the file is still fresh."""
-    headers: Headers = ()
-    """The upstream's headers for this exact content."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,17 +107,15 @@ class FileCache:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._confirming: dict[str, asyncio.Task[bool]] = {}
         self.trust = trust
-        name, url = upstream.name, upstream.settings.urls["repo"]
-        self.validations = ValidationTimes(folder / f"{name}.validations", url, clock.now)
-        self.headers = HeaderRecords(folder / f"{name}.headers", url, clock.now)
-        self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
-        """Checksum and latest ETag of files whose ETag changed although their content did not."""
+        self.freshness = Freshness(upstream, index, clock, folder)
         self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
         self.rejections = Rejections(index, trust, clock.now)
-        self.signature_failures = SignatureFailures(index, trust, self.validated_at, clock.now)
+        self.signature_failures = SignatureFailures(
+            index, trust, self.freshness.validated_at, clock.now
+        )
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
@@ -253,7 +180,7 @@ class FileCache:
         if row is None or self._is_lost(row):
             return await self.look_up(path, policy)
         # A validation time in the future comes from a wrong clock, and proves nothing.
-        age = self.now() - self.checked_at(row)
+        age = self.now() - self.freshness.checked_at(row)
         if timedelta() <= age < max_age:
             return CacheResult(row, "hit", age)
         return await self.revalidate(row, policy, wait_s, max_age, slow_wait_s=policy.slow_wait_s)
@@ -299,7 +226,7 @@ class FileCache:
     async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         if self.is_missing(row.path):
-            return CacheResult(row, "stale", self.age(row))
+            return CacheResult(row, "stale", self.freshness.age(row))
         fetch = partial(self.revalidate, row, policy, policy.wait_s, slow_wait_s=policy.slow_wait_s)
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
             copy = await fetch()
@@ -328,8 +255,8 @@ class FileCache:
                 raise Unreachable(f"{error}, and {reason}", error.retry_after_s) from None
         if self._is_lost(row):
             return await self._refetched(row, policy)
-        age = self.age(row)
-        if newer_than is not None and self.checked_at(row) <= newer_than:
+        age = self.freshness.age(row)
+        if newer_than is not None and self.freshness.checked_at(row) <= newer_than:
             max_age = min(PEER_MAX_AGE, self.now() - newer_than)
             return await self.revalidate(row, policy, peer_max_age=max_age)
         if listed is not None and listed.row.checksum == row.checksum:
@@ -376,7 +303,7 @@ class FileCache:
     ) -> CacheResult:
         """Revalidate a file, or return it as stale. Without `peer_max_age`, no member is asked."""
         if self._has_failed(row.path) is not None:
-            return CacheResult(row, "stale", self.age(row), failed=True)
+            return CacheResult(row, "stale", self.freshness.age(row), failed=True)
         wait_s = wait_s or self._upstream.settings.wait_s
         try:
             began = self.now()
@@ -388,7 +315,7 @@ class FileCache:
                     break
                 if peer_max_age is not None and (
                     fetch.peer_max_age <= peer_max_age
-                    or self.checked_at(new) >= began - peer_max_age
+                    or self.freshness.checked_at(new) >= began - peer_max_age
                 ):
                     break
         except NotFound as error:
@@ -399,10 +326,10 @@ class FileCache:
                         if await asyncio.shield(self._confirm_removal(row, policy.removed, error)):
                             raise
             unconfirmed = policy.removed is not None or policy.is_list
-            return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
+            return CacheResult(row, "stale", self.freshness.age(row), failed=unconfirmed)
         except (TimeoutError, Unavailable, BadUpstreamResponse):
-            return CacheResult(row, "stale", self.age(row), failed=True)
-        return CacheResult(new, "revalidated", self.age(new))
+            return CacheResult(row, "stale", self.freshness.age(row), failed=True)
+        return CacheResult(new, "revalidated", self.freshness.age(new))
 
     def _confirm_removal(
         self, row: CachedFile, removed: Removed, error: NotFound
@@ -461,8 +388,8 @@ class FileCache:
             checked_at = min(peer_file.checked_at, self.now()) if peer_file else self.now()
             self.rejections.end(row, checked_at)
             self.signature_failures.end(path, checked_at)
-            self.validations.put(path, Validation(row.checksum, checked_at))
-            self.record_headers(row, peer_file.headers if peer_file else None)
+            self.freshness.validations.put(path, Validation(row.checksum, checked_at))
+            self.freshness.record_headers(row, peer_file.headers if peer_file else None)
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -562,10 +489,12 @@ class FileCache:
         self.on_peer_file(peer_file)
         own = self._index.get(path)
         if own is not None and own.checksum == peer_file.row.checksum:
-            if peer_file.checked_at > self.checked_at(own):  # its row may not be replicated yet
+            if peer_file.checked_at > self.freshness.checked_at(
+                own
+            ):  # its row may not be replicated yet
                 is_reported = peer_file.row.failure_reported_at is not None
                 own = self.signature_failures.follow_report(own, is_reported=is_reported)
-            checked_at = max(peer_file.checked_at, self.checked_at(own))
+            checked_at = max(peer_file.checked_at, self.freshness.checked_at(own))
             return ValidatedFile(own, checked_at, headers=peer_file.headers)
         if own is not None and own.fetched_at > peer_file.row.fetched_at:
             return None  # the member lags, and did not compare its copy with this newer one
@@ -608,7 +537,10 @@ class FileCache:
             raise Unreachable("this member cannot reach the upstream")
         body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
         found = ValidatedFile(
-            copy.row, self.checked_at(copy.row), body, headers=self.headers.get(copy.row)
+            copy.row,
+            self.freshness.checked_at(copy.row),
+            body,
+            headers=self.freshness.headers.get(copy.row),
         )
         if body is not None and stores_body:
             return found
@@ -633,7 +565,9 @@ class FileCache:
 
         def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
             if policy.has_headers and not served:
-                self.record_headers(row, ReceivedHeaders(row.checksum, self.now(), info.headers))
+                self.freshness.record_headers(
+                    row, ReceivedHeaders(row.checksum, self.now(), info.headers)
+                )
             if policy.is_signed:
                 return self.signature_failures.follow_report(row, is_reported=info.reports_failure)
             return row
@@ -654,12 +588,12 @@ class FileCache:
                 raise self.rejections.repeat(rejected)
             assert old is not None
             lacks_headers = (
-                policy.has_headers and not info.headers and self.headers.are_expected(old)
+                policy.has_headers and not info.headers and self.freshness.headers.are_expected(old)
             )
             return None if lacks_headers or _must_verify(old, policy, info) else received(info, old)
 
         rejected = None if lost else self.rejections.unchanged(path)
-        etag = rejected.etag if rejected else self._etag(old) if old and not lost else None
+        etag = rejected.etag if rejected else self.freshness.etag(old) if old and not lost else None
         request = partial(
             self._upstream.fetch,
             policy.site,
@@ -699,7 +633,7 @@ class FileCache:
         """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
         if old and old.checksum == fetched.checksum and not _must_verify(old, policy, fetched.info):
             if not lost:
-                self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
+                self.freshness.record_etag(old, fetched.etag)
                 return old
             if old.admission or not policy.is_signed:  # or else the key may have changed
                 await self._store_again(old, fetched, early)
@@ -715,21 +649,6 @@ class FileCache:
         if lost and old is not None:
             self._storage.damage.discard(old.checksum)
         return row
-
-    def record_headers(self, row: CachedFile, new: ReceivedHeaders | None) -> None:
-        """Store headers, unless they belong to other content or this node has later ones."""
-        if new is None or new.checksum != row.checksum:
-            return
-        old, now = self.headers.get(row), self.now()
-        if old is not None and new.at < old.at <= now:
-            return
-        self.headers.put(row.path, msgspec.structs.replace(new, at=min(new.at, now)))
-        if new.fields != (old.fields if old else ()):
-            self._index.on_change(self._index.key(headers_path(row.path)))
-
-    def _etag(self, row: CachedFile) -> str | None:
-        checksum, etag = self._etags.get(row.path, (None, None))
-        return etag if checksum == row.checksum else row.etag
 
     async def _store_again(
         self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
@@ -804,14 +723,14 @@ class FileCache:
             return old, False
         verified = await policy.verify(path, fetched, old)
         self._absent.pop(path, None)
-        self.validations.discard(path)
+        self.freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self.now()), verified)
         await self._store_and_index(row, fetched.held, old)
         return row, True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
-        self.validations.discard(path)
+        self.freshness.validations.discard(path)
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self.rejections.discard(path)
@@ -859,16 +778,6 @@ class FileCache:
         """Clear all cached failures."""
         self._failed.clear()
 
-    def checked_at(self, row: CachedFile) -> datetime:
-        """Return when a file was last validated upstream, as known to this node."""
-        validation = self.validations.get(row)
-        times = (row.fetched_at, row.confirmed_at, validation.at if validation else None)
-        return max(time for time in times if time is not None)
-
-    def validated_at(self, row: CachedFile) -> datetime:
-        """Return when the upstream last confirmed a file, to this hub or to the exporting one."""
-        return max(self.checked_at(row), row.validated_at or row.fetched_at)
-
     def _note_failure(self, path: str, error: HubError) -> None:
         self._failed[path] = (self.now() + FAILED_FOR, error)
         if isinstance(error, BadUpstreamResponse):
@@ -884,15 +793,6 @@ class FileCache:
         failed = self._failed.get(path)
         return failed[1] if failed is not None and self.now() < failed[0] else None
 
-    def age(self, row: CachedFile) -> timedelta:
-        """Return the time since a file was last validated upstream."""
-        return max(timedelta(), self.now() - self.checked_at(row))
-
-    async def save_records(self) -> None:
-        """Save the validation times and the headers for the next start."""
-        await self.validations.save()
-        await self.headers.save()
-
     async def close(self) -> None:
         """Store the files that were already served, and cancel the other downloads and writes."""
         self.writer.hurry()
@@ -904,14 +804,9 @@ class FileCache:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.writer.close()
-        await self.save_records()
+        await self.freshness.save()
         if self.coordinator is not None:
             await self.coordinator.close()
-
-
-def headers_path(path: str) -> str:
-    """Name the response cache's counter for a file's headers, on which re-signed files do not depend."""
-    return f"headers/{path}"
 
 
 def _still_fetching() -> Unreachable:

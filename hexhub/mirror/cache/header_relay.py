@@ -14,8 +14,9 @@ from datetime import datetime, timedelta
 from hexhub.formats.repository.resource_path import KEY_LISTS, SIGNING_KEYS
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.local_records import ReceivedHeaders
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 
@@ -36,24 +37,26 @@ class HeaderRelay:
     ) -> CacheResult:
         """Like `FileCache.get`, with the latest headers. In an outage, they may have expired."""
         cache, row = self._cache, self._index.get(path)
-        if row and cache.headers.are_expected(row) and self._is_due(row):
+        if row and cache.freshness.headers.are_expected(row) and self._is_due(row):
             policy = replace(policy, is_urgent=True)  # a client may reject the cached copy
         copy = await cache.find(path, policy, patient=not policy.stale, listed=listed)
-        if copy.state == "hit" and cache.headers.get(copy.row) is None:
+        if copy.state == "hit" and cache.freshness.headers.get(copy.row) is None:
             await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
             copy = await self._renew(copy, policy)
         cache.count_response(copy, policy)
-        received = cache.headers.get(copy.row)
+        received = cache.freshness.headers.get(copy.row)
         if received is None or not self._expires(received):
             return copy
         deadline = None if copy.failed else received.at + RENEW_AFTER
         return replace(copy, headers=received.fields, deadline=deadline)
 
     def _is_due(self, row: CachedFile) -> bool:
-        received = self._cache.headers.get(row)
+        received = self._cache.freshness.headers.get(row)
         if received is None:  # another member or an earlier release cached the file
-            return self._cache.headers.are_expected(row) or not self._upstream.is_slow("repo")
+            return self._cache.freshness.headers.are_expected(row) or not self._upstream.is_slow(
+                "repo"
+            )
         now = self._cache.now()
         age = now - received.at
         if row.path not in KEY_LISTS and age > self._age_of_keys(now):
@@ -88,7 +91,7 @@ class HeaderRelay:
 
         async def copy_from(member: str) -> None:
             peer_file = await coordinator.cached_copy(member, row.path)
-            self._cache.record_headers(row, peer_file.headers if peer_file else None)
+            self._cache.freshness.record_headers(row, peer_file.headers if peer_file else None)
 
         members = (
             [coordinator.peer_for(row.path)]

@@ -13,7 +13,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.operations import version_solver
 from hexhub.mirror.releases import upstream_licenses
 from hexhub.mirror.releases.verdicts import PackageVerdicts

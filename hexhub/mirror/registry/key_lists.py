@@ -9,8 +9,8 @@ from datetime import timedelta
 from cluster import ClusterError
 from hexhub.errors import BadUpstreamResponse
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.cache.header_relay import HeaderRelay
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.schema import CachedFile
 

@@ -99,10 +99,10 @@ class ListPoller:
     async def confirmation(self, path: str) -> ValidatedFile | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._files.index.get(path) if self.is_current else None
-        if row is None or self._files.cache.age(row) >= CONFIRMS_FOR:
+        if row is None or self._files.cache.freshness.age(row) >= CONFIRMS_FOR:
             return None
         agreement = await self.agreement(row, remember=True)
-        checked_at = self._files.cache.checked_at(row)
+        checked_at = self._files.cache.freshness.checked_at(row)
         if agreement is None or not agreement.confirms(checked_at):
             return None
         self._confirmed.setdefault(path, checked_at)

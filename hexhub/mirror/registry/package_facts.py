@@ -80,7 +80,7 @@ class PackageFacts:
 
     def evidence(self, row: CachedFile, package: wire.RegistryPackage) -> EntryEvidence:
         """Date a cached entry."""
-        at = self._files.cache.validated_at(row)
+        at = self._files.cache.freshness.validated_at(row)
         return EntryEvidence(package, row.checksum, row.validated_at or row.fetched_at, at)
 
     async def observe(
@@ -99,7 +99,11 @@ class PackageFacts:
         listed: ListEvidence | None,
     ) -> KnownPackage:
         current = entries[-1] if entries else None
-        at = self._files.cache.validated_at(row) if row and (row.flags or row.retained) else None
+        at = (
+            self._files.cache.freshness.validated_at(row)
+            if row and (row.flags or row.retained)
+            else None
+        )
         if at is None and known_package.is_plain(records, entries, listed):
             return known_package.plain(records.name, current)
 
@@ -152,7 +156,7 @@ class PackageFacts:
     def before_eviction(self, row: CachedFile) -> None:
         """Record the latest validation of an entry's flags, which only its row implies so far."""
         records = self.store.get(row.path.removeprefix("packages/"))
-        at = self._files.cache.validated_at(row)
+        at = self._files.cache.freshness.validated_at(row)
         self.store.put(legacy_flags.decode(records, row, at))
         self.store.put(_seen(each, at) for each in records.facts.values() if each.flags)
 

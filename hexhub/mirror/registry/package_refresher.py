@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
-from hexhub.mirror.cache.file_cache import PEER_MAX_AGE
+from hexhub.mirror.cache.policies import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller
 from hexhub.runtime.task_runner import Task, for_each
 
@@ -87,7 +87,7 @@ class PackageRefresher:
             return False
         if agreement.settled_at is None:
             return agreement.differs
-        if agreement.confirms(self._cache.checked_at(row)):
+        if agreement.confirms(self._cache.freshness.checked_at(row)):
             return False
         return agreement.settled_at <= self._cache.now()
 
@@ -100,7 +100,10 @@ class PackageRefresher:
         found = []
         async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
             for row in rows:
-                if self._cache.age(row) >= REVALIDATE_AFTER and row.path not in self._attempts:
+                if (
+                    self._cache.freshness.age(row) >= REVALIDATE_AFTER
+                    and row.path not in self._attempts
+                ):
                     used_at = index.recorded_use(row.path)
                     if used_at is not None and now - used_at < IDLE_AFTER:
                         found.append((used_at, row.path))
@@ -112,14 +115,14 @@ class PackageRefresher:
         self._attempts[path] = self._cache.now()
         await self._refresh(path, REVALIDATE_AFTER)
         row = self._files.index.get(path)
-        if row is not None and self._cache.age(row) < REVALIDATE_AFTER:
+        if row is not None and self._cache.freshness.age(row) < REVALIDATE_AFTER:
             del self._attempts[path]  # that member's copy may become overdue within minutes
 
     def _used(self) -> list[str]:
         used, found = self._poller.used_packages, list[str]()
         while used and len(found) < BATCH_MAX:
             row = self._files.index.get(used.pop())
-            if row is not None and self._cache.age(row) >= AFTER_USE:
+            if row is not None and self._cache.freshness.age(row) >= AFTER_USE:
                 found.append(row.path)
         return found
 

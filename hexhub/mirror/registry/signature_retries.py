@@ -8,7 +8,8 @@ from collections.abc import Awaitable, Callable
 from datetime import timedelta
 
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror.cache.file_cache import CachePolicy, FileCache
+from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.runtime.task_runner import Task
 
 RETRY_EVERY_S = 60.0

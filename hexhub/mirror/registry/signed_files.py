@@ -16,7 +16,8 @@ from hexhub.domain.rules.known_package import ListEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache, Verified
+from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult, Verified
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.mirror.signatures import verification
@@ -223,14 +224,16 @@ class SignedFiles:
         )
         if copy.state == "stale":
             raise Unreachable(f"{path} could not be revalidated")
-        return entries, self.cache.now() - self.cache.age(copy.row)
+        return entries, self.cache.now() - self.cache.freshness.age(copy.row)
 
     async def cached_lists(self) -> SignedLists | None:
         """Return both lists without an upstream request; None if one is not cached or readable."""
         names, versions = self.index.get("names"), self.index.get("versions")
         if names is None or versions is None:
             return None
-        as_of = min(self.cache.checked_at(names), self.cache.checked_at(versions))
+        as_of = min(
+            self.cache.freshness.checked_at(names), self.cache.freshness.checked_at(versions)
+        )
         try:
             return SignedLists(await self.read_list(names), await self.read_list(versions), as_of)
         except HubError:
@@ -251,7 +254,9 @@ class SignedFiles:
             self._unreadable_until = {row.checksum: self.cache.now() + UNREADABLE_FOR}
             return None
         entry, is_partial = found
-        return ListEvidence(entry, row.fetched_at, self.cache.validated_at(row), is_partial)
+        return ListEvidence(
+            entry, row.fetched_at, self.cache.freshness.validated_at(row), is_partial
+        )
 
     async def entries(
         self, path: str, newer_than: datetime | None = None, *, patient: bool = True

@@ -80,13 +80,21 @@ class UpstreamRemovals:
             return dispute.listed - dispute.served
         # The row carries the contradiction across restarts, and to the other members.
         row = self._index.get(f"packages/{name}")
-        if row and row.contradicted_at and self._cache.checked_at(row) <= row.contradicted_at:
+        if (
+            row
+            and row.contradicted_at
+            and self._cache.freshness.checked_at(row) <= row.contradicted_at
+        ):
             return frozenset(row.contradicted)
         return frozenset()
 
     def _current_dispute(self, name: str) -> _Dispute | None:
         row, dispute = self._index.get(f"packages/{name}"), self._disputes.get(name)
-        if row is None or dispute is None or self._cache.checked_at(row) > dispute.checked_at:
+        if (
+            row is None
+            or dispute is None
+            or self._cache.freshness.checked_at(row) > dispute.checked_at
+        ):
             return None
         return dispute
 
@@ -122,7 +130,7 @@ class UpstreamRemovals:
 
     def _note_served(self, name: str, served: Set[str], listed: Set[str]) -> None:
         if (row := self._index.get(f"packages/{name}")) is not None:
-            checked_at = self._cache.checked_at(row)
+            checked_at = self._cache.freshness.checked_at(row)
             self._disputes[name] = _Dispute(checked_at, served, listed)
             self._index.invalidate(row.path)  # verdicts depend on disputes
             versions = tuple(sorted(listed - served))

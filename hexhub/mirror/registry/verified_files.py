@@ -20,7 +20,8 @@ from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
-from hexhub.mirror.cache.file_cache import CachePolicy, FileCache, Verified
+from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import CachePolicy, Verified
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry import legacy_flags
@@ -104,7 +105,7 @@ class VerifiedFiles(SignedFiles):
             if folder == "packages" and (row := self.index.get("names")):
                 if file in (names := await self.read_list(row)):
                     return True
-                is_current = self.cache.age(row) < ABSENCE_PROOF_AGE
+                is_current = self.cache.freshness.age(row) < ABSENCE_PROOF_AGE
                 return False if is_current and names.proves_absent(file) else None
             name, _, version = file.removesuffix(".tar").partition("-")
             if folder == "tarballs" and (row := self.index.get(f"packages/{name}")):

@@ -17,7 +17,7 @@ from typing import TypeAlias
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles

@@ -19,8 +19,8 @@ from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
-from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.cache.header_relay import HeaderRelay
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import AccessDenied, Upstream
@@ -286,7 +286,11 @@ class ReleaseStatuses:
         try:
             copy, names = await self._files.entries("names", self._cache.now() - REFRESH_AFTER)
             if copy.state != "stale":
-                return self._cache.validated_at(copy.row) if names.proves_absent(name) else None
+                return (
+                    self._cache.freshness.validated_at(copy.row)
+                    if names.proves_absent(name)
+                    else None
+                )
         except NotFound:
             if await self._needs_no_lists():
                 return self._cache.now()
@@ -322,7 +326,7 @@ class ReleaseStatuses:
         if at is None or self._cache.now() - at > ERROR_SHOWN:
             return None
         row = self._files.index.get("names")
-        if row is not None and self._cache.checked_at(row) > at:
+        if row is not None and self._cache.freshness.checked_at(row) > at:
             return None
         return "the upstream refused a package and its name list; check web filters and credentials"
 

@@ -11,7 +11,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
-from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of

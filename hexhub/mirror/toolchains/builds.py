@@ -18,7 +18,7 @@ from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats.network import time_budgets
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.mirror.signatures import verification

@@ -12,7 +12,7 @@ from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.formats.packages.version import sort_key
-from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.toolchains import builds
 

@@ -19,7 +19,7 @@ from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
-from hexhub.mirror.cache.file_cache import CachePolicy, Verified
+from hexhub.mirror.cache.policies import CachePolicy, Verified
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.upstream_removals import versions_of
@@ -110,19 +110,19 @@ class CacheImport:
     ) -> FileResult:
         old, expires = self._index.get(path), policy.fresh is not None
         if old is not None and expires and self._is_superseded(old, fetched, at):
-            when = self._cache.validated_at(old).isoformat(timespec="seconds")
+            when = self._cache.freshness.validated_at(old).isoformat(timespec="seconds")
             return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
         row, stored = await self._cache.import_file(path, policy, fetched, at)
         if not stored and path in LISTS:  # the key or the import's options may differ this time
             await self._files.on_thread(lambda: self._files.admit(fetched))
-        if expires and (old is None or old != row or at > self._cache.validated_at(row)):
+        if expires and (old is None or old != row or at > self._cache.freshness.validated_at(row)):
             # `fetched_at` cannot order the copies: it is capped, in case this clock is behind.
             fetched_at = min(since or at, at, self._cache.now())
             self._index.put(msgspec.structs.replace(row, fetched_at=fetched_at, validated_at=at))
         return FileResult(path, "fetched" if stored else "had")
 
     def _is_superseded(self, old: CachedFile, fetched: Fetched, at: datetime) -> bool:
-        ours = (self._cache.validated_at(old), old.checksum)
+        ours = (self._cache.freshness.validated_at(old), old.checksum)
         return old.checksum != fetched.checksum and (at, fetched.checksum) < ours
 
     async def _add_package(
@@ -191,7 +191,9 @@ class CacheImport:
 
     def _lists_validated_at(self) -> datetime | None:
         rows = [row for path in LISTS if (row := self._index.get(path))]
-        return min(map(self._cache.validated_at, rows)) if len(rows) == len(LISTS) else None
+        return (
+            min(map(self._cache.freshness.validated_at, rows)) if len(rows) == len(LISTS) else None
+        )
 
     async def _lists(self) -> SignedLists | None:
         lists, as_of = await self._files.cached_lists(), self._lists_validated_at()
@@ -214,7 +216,7 @@ class CacheImport:
         if lists is None:
             return
         async for (row,) in self._index.batches(PACKAGES, 1):
-            if self._cache.validated_at(row) < lists.as_of:
+            if self._cache.freshness.validated_at(row) < lists.as_of:
                 name = row.path.removeprefix(PACKAGES)
                 unreadable = self._files.facts.evidence(row, wire.RegistryPackage(name, ""))
                 entry = await self._files.previous_entry(row) or unreadable

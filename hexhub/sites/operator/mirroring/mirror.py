@@ -68,7 +68,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "upstream": row.upstream,
         "fetched_at": row.fetched_at,
         "removed_at": row.removed_at,
-        "checked_at": mirror.cache.validated_at(row),
+        "checked_at": mirror.cache.freshness.validated_at(row),
         "used_at": mirror.cached.last_used(row),
         "tls_only": is_tls_only(row),
     }

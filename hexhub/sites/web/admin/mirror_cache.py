@@ -126,7 +126,7 @@ async def show(call: Call) -> StreamResponse:
         name=name,
         versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
         others=[
-            (row, mirror.cached.last_used(row), mirror.cache.checked_at(row))
+            (row, mirror.cached.last_used(row), mirror.cache.freshness.checked_at(row))
             for path, row in sorted(rows.items())
             if not path.startswith(("tarballs/", "docs/"))
         ],

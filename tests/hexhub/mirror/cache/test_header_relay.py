@@ -203,5 +203,5 @@ async def test_members_share_each_header_even_during_an_outage(world):
     await world.advance(minutes=3)
     assert [await header(node) for node in nodes] == [issued[2]] * 3
     for node in nodes:  # even the responsible member recovers it, as after a crash
-        node.hub.hub.mirror.cache.headers.discard(PINE)
+        node.hub.hub.mirror.cache.freshness.headers.discard(PINE)
         assert await header(node) == issued[2]

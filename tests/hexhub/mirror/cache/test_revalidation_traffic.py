@@ -67,7 +67,7 @@ async def test_a_restart_repeats_no_revalidation(world, damaged):
     await poll(node)
     assert take_counts(world) == {2}
     if damaged:
-        await node.hub.hub.mirror.cache.validations.save()
+        await node.hub.hub.mirror.cache.freshness.validations.save()
         (file,) = (node.hub.folder / "data/mirror").iterdir()
         file.write_bytes(file.read_bytes()[:20])
     await poll(await world.start("hub"))
