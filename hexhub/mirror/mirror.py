@@ -142,7 +142,7 @@ class Mirror:
         if settings.wants_tls != self.trust.wants_tls:
             self.trust.wants_tls = settings.wants_tls
             self.index.changes += 1
-            self.cache.clear_failures()
+            self.cache.failures.clear_errors()
             self.releases.clear_failure()
             self.signature_retries.wake.set()
 

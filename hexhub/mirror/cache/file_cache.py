@@ -23,7 +23,6 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import structlog
-from cachetools import LRUCache
 
 from hexhub.clock import Clock
 from hexhub.errors import (
@@ -36,6 +35,7 @@ from hexhub.errors import (
 )
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.failures import Failures
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.local_records import (
@@ -70,9 +70,6 @@ FETCHES_MAX = 1000
 """Limit on concurrent fetches. Further fetches are rejected; revalidations already at half of it."""
 PEER_LIST_WAIT_S = 8.0
 """How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
-FAILED_FOR = timedelta(seconds=5)
-"""How long a failure is cached."""
-REMEMBERED_MAX = 20_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,13 +105,10 @@ class FileCache:
         self._confirming: dict[str, asyncio.Task[bool]] = {}
         self.trust = trust
         self.freshness = Freshness(upstream, index, clock, folder)
-        self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
-        self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
-        self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
-        """Paths whose next fetch must download and store the file again."""
-        self.rejections = Rejections(index, trust, clock.now)
+        self.failures = Failures(clock.now)
+        self.rejections = Rejections(index, self.failures, trust, clock.now)
         self.signature_failures = SignatureFailures(
-            index, trust, self.freshness.validated_at, clock.now
+            index, self.failures, trust, self.freshness.validated_at, clock.now
         )
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
@@ -198,34 +192,25 @@ class FileCache:
         try:
             return copy, await use(copy)
         except (Unavailable, BadUpstreamResponse):
-            self._unreadable[copy.row.path] = None
+            self.failures.record(copy.row.path).is_unreadable = True
         try:
             again = await find()
         finally:
-            self._unreadable.pop(copy.row.path, None)
+            self.failures.get(copy.row.path).is_unreadable = False
         return again, await use(again)
 
     async def repair(self, path: str, policy: CachePolicy) -> None:
         """Download a cached file again and wait until it is stored."""
         await self._fetch(path, policy, None, lost=True)
 
-    def was_missing(self, path: str) -> bool:
-        """Whether the last request for a path returned 404, however long ago."""
-        return path in self._absent
-
-    def is_missing(self, path: str) -> bool:
-        """Whether the upstream recently returned 404 for a path."""
-        until = self._absent.get(path)
-        return until is not None and self.now() < until
-
     def _is_lost(self, row: CachedFile) -> bool:
-        return row.path in self._unreadable or (
+        return self.failures.get(row.path).is_unreadable or (
             row.checksum in self._storage.damage and self._small.get(row.checksum) is None
         )
 
     async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
-        if self.is_missing(row.path):
+        if self.failures.is_missing(row.path):
             return CacheResult(row, "stale", self.freshness.age(row))
         fetch = partial(self.revalidate, row, policy, policy.wait_s, slow_wait_s=policy.slow_wait_s)
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
@@ -264,26 +249,25 @@ class FileCache:
             return CacheResult(row, "hit", age, listed=True)
         if policy.fresh is None or age < policy.fresh:
             return CacheResult(row, "hit", age, fresh_for=policy.fresh and policy.fresh - age)
-        if self._has_failed(path) is not None:
+        if self.failures.error(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
         expired = age >= policy.fresh + policy.stale
         # After a 404, the file may have been removed, which is worth waiting for.
-        if expired and (patient or path in self._absent or not self._upstream.is_slow(policy.site)):
+        if expired and (
+            patient or self.failures.was_missing(path) or not self._upstream.is_slow(policy.site)
+        ):
             return await self.revalidate(row, policy, peer_max_age=policy.fresh)
         with suppress(Unavailable):  # too many fetches; the next request tries again
             self._start_fetch(path, policy, FETCHES_MAX // 2, policy.fresh)
         return CacheResult(row, "stale", age, failed=expired)
 
     async def _fetch_on_miss(self, path: str, policy: CachePolicy) -> CachedFile:
-        until = self._absent.get(path)
         # The 404 may be this node's refusal, from before it began to delegate its fetches.
-        if (
-            until is not None
-            and self.now() < until
-            and not (self.coordinator and self.coordinator.substitutes)
+        if self.failures.is_missing(path) and not (
+            self.coordinator and self.coordinator.substitutes
         ):
             raise NotFound
-        failed = self._has_failed(path)
+        failed = self.failures.error(path)
         if failed is not None:
             raise failed.with_traceback(None)
         fetch = self._start_fetch(path, policy, FETCHES_MAX)
@@ -302,7 +286,7 @@ class FileCache:
         slow_wait_s: float = 0.0,
     ) -> CacheResult:
         """Revalidate a file, or return it as stale. Without `peer_max_age`, no member is asked."""
-        if self._has_failed(row.path) is not None:
+        if self.failures.error(row.path) is not None:
             return CacheResult(row, "stale", self.freshness.age(row), failed=True)
         wait_s = wait_s or self._upstream.settings.wait_s
         try:
@@ -383,11 +367,10 @@ class FileCache:
         def settle(row: CachedFile, peer_file: ValidatedFile | None = None) -> None:
             if outcome.done():
                 return
-            self._absent.pop(path, None)
-            self._failed.pop(path, None)
             checked_at = min(peer_file.checked_at, self.now()) if peer_file else self.now()
             self.rejections.end(row, checked_at)
             self.signature_failures.end(path, checked_at)
+            self.failures.end(path)
             self.freshness.validations.put(path, Validation(row.checksum, checked_at))
             self.freshness.record_headers(row, peer_file.headers if peer_file else None)
             self._fetches.pop(path, None)
@@ -608,7 +591,7 @@ class FileCache:
             # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
             row = await request(etag=etag, unchanged=unchanged) or await request()
         except NotFound:
-            self._absent[path] = self.now() + policy.absent
+            self.failures.record(path).absent_until = self.now() + policy.absent
             raise
         except HubError as error:
             if policy.is_signed and isinstance(error, SignatureFailure):
@@ -654,7 +637,7 @@ class FileCache:
         self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
     ) -> None:
         """Store the object of an existing row. It was verified when the row was written."""
-        self._unreadable.pop(row.path, None)
+        self.failures.get(row.path).is_unreadable = False
         if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
             self._small.put(fetched.checksum, fetched.held)
             settle(row)
@@ -722,7 +705,7 @@ class FileCache:
                 return old, True
             return old, False
         verified = await policy.verify(path, fetched, old)
-        self._absent.pop(path, None)
+        self.failures.discard(path)
         self.freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self.now()), verified)
         await self._store_and_index(row, fetched.held, old)
@@ -731,10 +714,7 @@ class FileCache:
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
         self.freshness.validations.discard(path)
-        self._absent.pop(path, None)
-        self._failed.pop(path, None)
-        self.rejections.discard(path)
-        self.signature_failures.discard(path)
+        self.failures.discard(path)
         self._index.drop(path)
 
     def is_fetching(self, path: str) -> bool:
@@ -766,20 +746,13 @@ class FileCache:
 
     def is_rolled_back(self, path: str) -> bool:
         """Whether the upstream's file was rejected as a rollback, and it has not refused it since."""
-        row, absent_until = self._index.get(path), self._absent.get(path)
-        is_refused = absent_until is not None and self.now() < absent_until
-        return row is not None and row.rejected_at is not None and not is_refused
-
-    def clear_failure(self, path: str) -> None:
-        """Clear a cached failure so that the next request retries."""
-        self._failed.pop(path, None)
-
-    def clear_failures(self) -> None:
-        """Clear all cached failures."""
-        self._failed.clear()
+        row = self._index.get(path)
+        return (
+            row is not None and row.rejected_at is not None and not self.failures.is_missing(path)
+        )
 
     def _note_failure(self, path: str, error: HubError) -> None:
-        self._failed[path] = (self.now() + FAILED_FOR, error)
+        self.failures.add_error(path, error)
         if isinstance(error, BadUpstreamResponse):
             self.answers["refused"] += 1
             structlog.get_logger().warning(
@@ -788,10 +761,6 @@ class FileCache:
                 path=path,
                 reason=str(error),
             )
-
-    def _has_failed(self, path: str) -> HubError | None:
-        failed = self._failed.get(path)
-        return failed[1] if failed is not None and self.now() < failed[0] else None
 
     async def close(self) -> None:
         """Store the files that were already served, and cancel the other downloads and writes."""

@@ -8,15 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 import msgspec
 import structlog
-from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, SignatureFailure
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.failures import Failures, Rejection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.signatures.trust import (
     Trust,
@@ -30,39 +29,21 @@ REPORTED_AFTER = timedelta(minutes=10)
 ACCEPTED_AFTER = timedelta(hours=1)
 PUBLIC_ACCEPTED_AFTER = timedelta(hours=24)
 """hex.pm never lowers a date, so a rollback of the public upstream is probably a stale proxy."""
-REJECTIONS_MAX = 10_000
 LISTS = ("names", "versions")
 
 
-@dataclass(slots=True)
-class Rejection:
-    """An uninterrupted series of rejected responses for a path."""
-
-    path: str
-    first_at: datetime
-    last_at: datetime
-    reason: str
-    accepted_at: datetime | None
-    """When the rollback is accepted; None for a file that fails verification."""
-    etag: str | None
-    checksum: bytes
-    compared_with: tuple[object, ...]
-    """The state on which the result depends: the cached lists, and the verification mode."""
-    download_at: datetime
-    """Until then, a rejected list is requested conditionally."""
-    is_signature_failure: bool
-
-
 class Rejections:
-    def __init__(self, index: CacheIndex, trust: Trust, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, index: CacheIndex, failures: Failures, trust: Trust, now: Callable[[], datetime]
+    ) -> None:
         self._index = index
         self._trust = trust
         self._now = now
-        self._rejections: LRUCache[str, Rejection] = LRUCache(REJECTIONS_MAX)
+        self._failures = failures
 
     def add(self, path: str, fetched: Fetched, error: BadUpstreamResponse) -> None:
         """Record a rejected download."""
-        now, last = self._now(), self._rejections.get(path)
+        now, last = self._now(), self._failures.get(path).rejection
         is_rollback = isinstance(error, RolledBack)
         if last is not None and is_rollback != (last.accepted_at is not None):
             last = None
@@ -76,7 +57,7 @@ class Rejections:
         # One transfer may have been damaged, so only a repeated result saves the next download.
         is_repeated = path in LISTS and last is not None and last.checksum == fetched.checksum
         download_at = now + (REMEMBERED_FOR if is_repeated else timedelta())
-        self._rejections[path] = Rejection(
+        self._failures.record(path).rejection = Rejection(
             path,
             first_at,
             now,
@@ -99,7 +80,7 @@ class Rejections:
         try:
             yield
         except RolledBack as error:
-            row, last = self._index.get(path), self._rejections.get(path)
+            row, last = self._index.get(path), self._failures.get(path).rejection
             since = last.first_at if last is not None and last.accepted_at else None
             since = row.rejected_at if row is not None else since
             if since is None or self._now() < since + self._period(error):
@@ -110,7 +91,7 @@ class Rejections:
 
     def unchanged(self, path: str) -> Rejection | None:
         """Return the rejection whose ETag the next request sends, if it would be repeated."""
-        last = self._rejections.get(path)
+        last = self._failures.get(path).rejection
         if last is None or last.etag is None or self._now() >= last.download_at:
             return None
         return last if last.compared_with == self._conditions() else None
@@ -124,7 +105,6 @@ class Rejections:
 
     def end(self, row: CachedFile, checked_at: datetime) -> None:
         """End a rejection, because the upstream served a valid file."""
-        self.discard(row.path)
         since = max(filter(None, (row.rejected_at, row.contradicted_at)), default=None)
         if since is not None and since < checked_at and self._index.get(row.path) == row:
             self._index.put(
@@ -133,16 +113,12 @@ class Rejections:
                 )
             )
 
-    def discard(self, path: str) -> None:
-        """Forget this node's rejection of a path."""
-        self._rejections.pop(path, None)
-
     def lasting(self) -> list[Rejection]:
         """Return the rejections that are more than a passing CDN lag, and recent, by path."""
         since = self._now() - PUBLIC_ACCEPTED_AFTER
         found = (
             each
-            for each in self._rejections.values()
+            for each in filter(None, (one.rejection for one in self._failures.by_path.values()))
             if each.last_at - each.first_at >= REPORTED_AFTER and each.last_at > since
         )
         return sorted(found, key=lambda each: each.path)

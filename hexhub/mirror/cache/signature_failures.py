@@ -9,32 +9,24 @@ An upstream hub still serves valid files during its own failure, and reports it 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 import msgspec
-from cachetools import LRUCache
 
 from hexhub.errors import ReportedSignatureFailure, SignatureFailure
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.failures import BadSignature, Failures
 from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import CachedFile
 
 TOLERATED_FOR = timedelta(minutes=5)
-REMEMBERED_MAX = 10_000
-
-
-@dataclass(frozen=True, slots=True)
-class _Failure:
-    since: datetime
-    hides_changes: bool
-    is_reported: bool
 
 
 class SignatureFailures:
     def __init__(
         self,
         index: CacheIndex,
+        failures: Failures,
         trust: Trust,
         validated_at: Callable[[CachedFile], datetime],
         now: Callable[[], datetime],
@@ -43,13 +35,12 @@ class SignatureFailures:
         self._trust = trust
         self._validated_at = validated_at
         self._now = now
-        self._seen: LRUCache[str, _Failure] = LRUCache(REMEMBERED_MAX)
-        """This node's failures, including those of uncached files."""
+        self._failures = failures
 
     def add(self, path: str, error: SignatureFailure) -> None:
         """Record a rejected download. Only the first of a series is replicated."""
         since = self._own_since(path) or self._now()
-        self._seen[path] = _Failure(
+        self._failures.record(path).signature = BadSignature(
             since, error.hides_changes, isinstance(error, ReportedSignatureFailure)
         )
         if (row := self._index.get(path)) is not None and row.signature_failed_at != since:
@@ -57,14 +48,14 @@ class SignatureFailures:
 
     def end(self, path: str, checked_at: datetime) -> None:
         """End a failure, unless it began after the upstream served a valid file."""
-        if path not in self._seen and path not in self._index.failing:
+        if not self._failures.get(path).signature and path not in self._index.failing:
             return
         row = self._index.get(path)
         if row is not None and row.signature_failed_at is not None:
             if checked_at < row.signature_failed_at:
                 return
             self._index.put(msgspec.structs.replace(row, signature_failed_at=None))
-        self.discard(path)
+        self._failures.get(path).signature = None
 
     def follow_report(self, row: CachedFile, *, is_reported: bool) -> CachedFile:
         """Record whether an upstream hub reports a failure for a valid file, and return its row."""
@@ -77,10 +68,6 @@ class SignatureFailures:
         self._index.put(row := msgspec.structs.replace(current, failure_reported_at=at))
         return row
 
-    def discard(self, path: str) -> None:
-        """Forget the failure of a file that is not cached."""
-        self._seen.pop(path, None)
-
     def since(self, path: str) -> datetime | None:
         """Return when a file's failure began; None if it has none."""
         if (reported_at := self._reported_at(path)) is not None:
@@ -89,7 +76,7 @@ class SignatureFailures:
 
     def next_step(self, path: str) -> str:
         """Return the advice for a file's failure."""
-        seen = self._seen.get(path)
+        seen = self._failures.get(path).signature
         is_own = self._own_since(path) and not (seen and seen.is_reported)
         return self._trust.next_step if is_own else ReportedSignatureFailure.NEXT_STEP
 
@@ -102,13 +89,13 @@ class SignatureFailures:
 
     def _own_since(self, path: str) -> datetime | None:
         if (row := self._index.get(path)) is None:
-            return seen.since if (seen := self._seen.get(path)) else None
+            return seen.since if (seen := self._failures.get(path).signature) else None
         at = row.signature_failed_at
         return at if at is not None and at >= self._validated_at(row) else None
 
     def hides_changes(self, path: str) -> bool:
         """Whether the rejected version of a cached file has other content."""
-        seen = self._seen.get(path)
+        seen = self._failures.get(path).signature
         return seen is not None and seen.hides_changes and self.since(path) is not None
 
     def prevents_check(self, path: str) -> bool:
@@ -125,7 +112,8 @@ class SignatureFailures:
 
     def current(self) -> dict[str, datetime]:
         """Return the start of each failure, by path."""
-        paths = self._index.failing.union(self._seen)
+        seen = (path for path, each in self._failures.by_path.items() if each.signature)
+        paths = self._index.failing.union(seen)
         return {path: since for path in sorted(paths) if (since := self.since(path))}
 
     def lasting(self) -> dict[str, datetime]:

@@ -148,7 +148,7 @@ class TarballDownloads:
         _, current = await self._releases.package(name, newer_than=self._cache.now())
         if checksum_of(current.entry, version) == checksum_of(before.entry, version):
             raise mismatch
-        self._cache.clear_failure(release.path)
+        self._cache.failures.clear_error(release.path)
         republished = await self.package_with(name, version)  # it can have another license
         return await self.fetch(republished, await self.decide(republished))
 

@@ -57,7 +57,7 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
         current = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
         if current == wanted:
             raise
-    files.cache.clear_failure(path)
+    files.cache.failures.clear_error(path)
     return await files.cache.get(path, _build_policy(current))
 
 

@@ -55,7 +55,7 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
         policy, current = await _build_policy(files, file, files.cache.now() - REFETCH_INTERVAL)
         if current == wanted:
             raise
-    files.cache.clear_failure(path)
+    files.cache.failures.clear_error(path)
     return await files.cache.get(path, policy)
 
 

@@ -92,11 +92,11 @@ def _has_elixir(mirror: Mirror) -> bool:
     """hex.pm has Elixir's documentation. Another upstream must have served its list of builds."""
     if mirror.cached.get(elixir_docs.LIST_PATH) is not None:
         return True
-    is_refused = mirror.cache.was_missing(elixir_docs.LIST_PATH)
+    is_refused = mirror.cache.failures.was_missing(elixir_docs.LIST_PATH)
     return mirror.trust.has_hexpm_key and is_reachable(mirror, "builds") and not is_refused
 
 
 def lacks_archive(mirror: Mirror, name: str, version: str) -> bool:
     """Whether the upstream is known to have no archive for a version."""
     is_removed = version in mirror.facts.get(name).removals
-    return is_removed or mirror.cache.is_missing(f"docs/{name}-{version}.tar.gz")
+    return is_removed or mirror.cache.failures.is_missing(f"docs/{name}-{version}.tar.gz")
