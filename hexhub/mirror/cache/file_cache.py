@@ -42,17 +42,16 @@ from hexhub.mirror.cache.local_records import (
     ReceivedHeaders,
     Validation,
 )
-from hexhub.mirror.cache.object_writer import ObjectWriter
 from hexhub.mirror.cache.policies import (
     COLD_WAIT_S,
     PEER_MAX_AGE,
     CachePolicy,
     CacheResult,
     Removed,
-    Verified,
 )
 from hexhub.mirror.cache.rejections import Rejections
 from hexhub.mirror.cache.signature_failures import SignatureFailures
+from hexhub.mirror.cache.storing import FileStorer, must_verify
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
@@ -61,8 +60,7 @@ from hexhub.mirror.signatures.trust import (
     Trust,
 )
 from hexhub.schema import CachedFile
-from hexhub.storage import Spooled, Storage, open_referenced
-from hexhub.storage.damage import Damaged
+from hexhub.storage import Storage, open_referenced
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
@@ -110,7 +108,9 @@ class FileCache:
         self.signature_failures = SignatureFailures(
             index, self.failures, trust, self.freshness.validated_at, clock.now
         )
-        self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
+        self.storer = FileStorer(
+            upstream, index, storage, small, self.freshness, self.failures, self.rejections, clock
+        )
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
         self.on_peer_file: Callable[[ValidatedFile], None] = lambda peer_file: None
@@ -171,7 +171,7 @@ class FileCache:
     ) -> CacheResult:
         """Revalidate a file for a background task, unless it was validated within `max_age`."""
         row = self._index.get(path)
-        if row is None or self._is_lost(row):
+        if row is None or self.storer.is_lost(row):
             return await self.look_up(path, policy)
         # A validation time in the future comes from a wrong clock, and proves nothing.
         age = self.now() - self.freshness.checked_at(row)
@@ -203,11 +203,6 @@ class FileCache:
         """Download a cached file again and wait until it is stored."""
         await self._fetch(path, policy, None, lost=True)
 
-    def _is_lost(self, row: CachedFile) -> bool:
-        return self.failures.get(row.path).is_unreadable or (
-            row.checksum in self._storage.damage and self._small.get(row.checksum) is None
-        )
-
     async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         if self.failures.is_missing(row.path):
@@ -215,7 +210,7 @@ class FileCache:
         fetch = partial(self.revalidate, row, policy, policy.wait_s, slow_wait_s=policy.slow_wait_s)
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
             copy = await fetch()
-            if copy.failed or not self._is_lost(copy.row):
+            if copy.failed or not self.storer.is_lost(copy.row):
                 return copy
         return await fetch()
 
@@ -238,7 +233,7 @@ class FileCache:
                     raise
                 reason = self.trust.describe_refusal(row)
                 raise Unreachable(f"{error}, and {reason}", error.retry_after_s) from None
-        if self._is_lost(row):
+        if self.storer.is_lost(row):
             return await self._refetched(row, policy)
         age = self.freshness.age(row)
         if newer_than is not None and self.freshness.checked_at(row) <= newer_than:
@@ -379,7 +374,7 @@ class FileCache:
         old = None
         try:
             old = self._index.get(path)
-            lost = old is not None and self._is_lost(old)
+            lost = old is not None and self.storer.is_lost(old)
             # Another member would only return the row of the lost object again.
             peer_file = None if lost else await self._fetch_via_peers(path, policy, peer_max_age)
             if peer_file is None:
@@ -391,7 +386,7 @@ class FileCache:
                 except NotFound as refusal:
                     if (peer_file := await self._fetch_refused(path, policy, refusal)) is None:
                         raise
-            await self._adopt(peer_file, policy, partial(settle, peer_file=peer_file))
+            await self.storer.adopt(peer_file, policy, partial(settle, peer_file=peer_file))
         except asyncio.CancelledError:
             self._fetches.pop(path, None)
             outcome.cancel()
@@ -458,7 +453,7 @@ class FileCache:
         assert self.coordinator is not None
         if self._index.get(path) is None:
             peer_file = await self.coordinator.fetch(
-                path, None, stores_body=self._stores_body(policy), skip=skip
+                path, None, stores_body=self.storer.stores_body(policy), skip=skip
             )
         elif self.coordinator.peer_for(path, skip) is None:
             return None
@@ -484,23 +479,6 @@ class FileCache:
         if peer_file.body is not None and sha256(peer_file.body) != peer_file.row.checksum:
             return None
         return peer_file
-
-    def _stores_body(self, policy: CachePolicy) -> bool:
-        """Other kinds are served only once stored, which a full disk on this node would prevent."""
-        return self.writer.is_local and policy.early
-
-    async def _adopt(
-        self, peer_file: ValidatedFile, policy: CachePolicy, settle: Callable[[CachedFile], None]
-    ) -> None:
-        """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
-        row, body, own = peer_file.row, peer_file.body, self._index.get(peer_file.row.path)
-        if body is not None and self._stores_body(policy):
-            await self._store_and_index(row, body, own, settle)
-        elif own is None or own.checksum != row.checksum:
-            if body is not None:
-                self._small.put(row.checksum, body)
-            self._index.put(row, own)
-        settle(row)
 
     async def fetch_for_peer(
         self, path: str, policy: CachePolicy, newer_than: datetime | None, *, stores_body: bool
@@ -528,7 +506,7 @@ class FileCache:
         if body is not None and stores_body:
             return found
         async with asyncio.timeout(COLD_WAIT_S):
-            self.writer.hurry()
+            self.storer.writer.hurry()
             await self._index.wait_until_stored(path)
             # A downloaded file stays in the index only if it was stored.
             if copy.state != "miss" or self._index.get(path) != copy.row:
@@ -563,7 +541,7 @@ class FileCache:
 
         async def take(fetched: Fetched) -> CachedFile:
             early = partial(serve_early, fetched.info) if policy.early and settle else None
-            row = await self._accept(path, policy, fetched, old, early, lost=lost)
+            row = await self.storer.accept(path, policy, fetched, old, early, lost=lost)
             return received(fetched.info, row)
 
         def unchanged(info: ResponseInfo) -> CachedFile | None:
@@ -573,7 +551,7 @@ class FileCache:
             lacks_headers = (
                 policy.has_headers and not info.headers and self.freshness.headers.are_expected(old)
             )
-            return None if lacks_headers or _must_verify(old, policy, info) else received(info, old)
+            return None if lacks_headers or must_verify(old, policy, info) else received(info, old)
 
         rejected = None if lost else self.rejections.unchanged(path)
         etag = rejected.etag if rejected else self.freshness.etag(old) if old and not lost else None
@@ -602,114 +580,6 @@ class FileCache:
             raise
         assert row is not None
         return row
-
-    async def _accept(
-        self,
-        path: str,
-        policy: CachePolicy,
-        fetched: Fetched,
-        old: CachedFile | None,
-        early: Callable[[CachedFile], None] | None,
-        *,
-        lost: bool,
-    ) -> CachedFile:
-        """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
-        if old and old.checksum == fetched.checksum and not _must_verify(old, policy, fetched.info):
-            if not lost:
-                self.freshness.record_etag(old, fetched.etag)
-                return old
-            if old.admission or not policy.is_signed:  # or else the key may have changed
-                await self._store_again(old, fetched, early)
-                return old
-        try:
-            verified = await policy.verify(path, fetched, old)
-        except BadUpstreamResponse as error:
-            if policy.is_signed:
-                self.rejections.add(path, fetched, error)
-            raise
-        row = self._row_of(path, fetched, self.now(), verified)
-        await self._store_and_index(row, fetched.held, old, early)
-        if lost and old is not None:
-            self._storage.damage.discard(old.checksum)
-        return row
-
-    async def _store_again(
-        self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
-    ) -> None:
-        """Store the object of an existing row. It was verified when the row was written."""
-        self.failures.get(row.path).is_unreadable = False
-        if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
-            self._small.put(fetched.checksum, fetched.held)
-            settle(row)
-        await self._store(fetched.held, fetched.checksum)
-
-    def _row_of(
-        self, path: str, fetched: Fetched, at: datetime, verified: Verified | None
-    ) -> CachedFile:
-        return CachedFile(
-            path=path,
-            checksum=fetched.checksum,
-            size=fetched.size,
-            upstream=self._upstream.settings.urls["repo"],
-            etag=fetched.etag,
-            fetched_at=at,
-            retained=verified.retained if verified else None,
-            admission=verified.admission if verified else None,
-            failure_reported_at=at if fetched.info.reports_failure else None,
-        )
-
-    async def _store_and_index(
-        self,
-        row: CachedFile,
-        held: bytes | Spooled,
-        old: CachedFile | None,
-        settle: Callable[[CachedFile], None] | None = None,
-    ) -> None:
-        """Store a verified file. Call `settle` first if the file can be served from memory."""
-        from_memory = False
-        if settle is not None and isinstance(held, bytes):
-            self._small.put(row.checksum, held)
-            if from_memory := self.writer.has_room:
-                self._index.begin_store(row)
-                settle(row)
-        try:
-            await self._store(held, row.checksum, can_wait=from_memory)
-        except BaseException:
-            self._index.end_store(row)
-            raise
-        # A row that was replaced or evicted during the write must not return.
-        if not from_memory or self._index.is_storing(row):
-            self._index.put(row, old)
-
-    async def _store(
-        self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
-    ) -> None:
-        if isinstance(held, bytes):
-            await self.writer.store(held, checksum, can_wait=can_wait)
-        else:
-            await self._storage.keep(held)
-
-    async def import_file(
-        self, path: str, policy: CachePolicy, fetched: Fetched, fetched_at: datetime
-    ) -> tuple[CachedFile, bool]:
-        """Verify and cache an imported file. Return its row and whether it was newly stored.
-
-        `fetched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
-        """
-        old = self._index.get(path)
-        if old is not None and old.checksum == fetched.checksum:
-            try:
-                await open_referenced(self._storage, old.checksum)
-            except Damaged:
-                await self._store(fetched.held, fetched.checksum)
-                return old, True
-            return old, False
-        verified = await policy.verify(path, fetched, old)
-        self.failures.discard(path)
-        self.freshness.validations.discard(path)
-        row = self._row_of(path, fetched, min(fetched_at, self.now()), verified)
-        await self._store_and_index(row, fetched.held, old)
-        return row, True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
@@ -764,7 +634,7 @@ class FileCache:
 
     async def close(self) -> None:
         """Store the files that were already served, and cancel the other downloads and writes."""
-        self.writer.hurry()
+        self.storer.writer.hurry()
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timings.mirror_last_store_s):
                 await self._index.wait_until_all_stored()
@@ -772,7 +642,7 @@ class FileCache:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        await self.writer.close()
+        await self.storer.writer.close()
         await self.freshness.save()
         if self.coordinator is not None:
             await self.coordinator.close()
@@ -784,13 +654,6 @@ def _still_fetching() -> Unreachable:
 
 async def _unknown(path: str) -> None:
     return None
-
-
-def _must_verify(row: CachedFile, policy: CachePolicy, info: ResponseInfo) -> bool:
-    """Whether a response with unchanged content is not enough to confirm a file."""
-    if row.admission is None:  # its own signature may be the one that failed
-        return row.signature_failed_at is not None
-    return policy.is_signed and row.admission.tls_only and not info.over_tls
 
 
 async def _wait_for(fetch: _Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:

@@ -112,7 +112,7 @@ class CacheImport:
         if old is not None and expires and self._is_superseded(old, fetched, at):
             when = self._cache.freshness.validated_at(old).isoformat(timespec="seconds")
             return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
-        row, stored = await self._cache.import_file(path, policy, fetched, at)
+        row, stored = await self._cache.storer.import_file(path, policy, fetched, at)
         if not stored and path in LISTS:  # the key or the import's options may differ this time
             await self._files.on_thread(lambda: self._files.admit(fetched))
         if expires and (old is None or old != row or at > self._cache.freshness.validated_at(row)):

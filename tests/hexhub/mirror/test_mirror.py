@@ -137,11 +137,11 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     assert (await pair.get("/packages/pine")).status == 200
     assert (await pair.get(TARBALL)).body == body
     waiting = asyncio.create_task(pair.get("/packages/oak"))
-    await eventually(lambda: mirrored.writer.pending == 3)
+    await eventually(lambda: mirrored.storer.writer.pending == 3)
     assert not waiting.done()
     gate.set()
     assert (await waiting).status == 200
-    await eventually(lambda: mirrored.writer.pending == 0)
+    await eventually(lambda: mirrored.storer.writer.pending == 0)
 
 
 async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pair) -> None:
@@ -149,7 +149,7 @@ async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pa
     body = await pair.publish("pine", "1.0.0")
     hub.timings.mirror_store_delay_s = hub.timings.mirror_last_store_s = 3600
     assert (await pair.get(TARBALL)).body == body
-    assert hub.mirror.cache.writer.pending
+    assert hub.mirror.cache.storer.writer.pending
     await hub.mirror.cache.close()
     row = hub.mirror.index.get(TARBALL.lstrip("/"))
     assert await (await hub.storage.open(row.checksum)).read() == body
@@ -298,7 +298,7 @@ async def test_a_delayed_cache_write_does_not_restore_a_replaced_release(
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
     pair.hub.clock.ahead = timedelta(minutes=5)
     await pair.get("/packages/pine")
-    await eventually(lambda: pair.hub.hub.mirror.cache.writer.pending == 0)
+    await eventually(lambda: pair.hub.hub.mirror.cache.storer.writer.pending == 0)
     assert (await pair.get(TARBALL)).body == body
 
 

@@ -230,7 +230,9 @@ async def test_importing_a_cached_file_restores_its_lost_object(pair):
     await cache_and_lose(pair, TARBALL)
     mirror = pair.hub.hub.mirror
     fetched = Fetched.small((await pair.author.get(TARBALL)).body, None)
-    await mirror.cache.import_file(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
+    await mirror.cache.storer.import_file(
+        TARBALL[1:], mirror.verified.tarball, fetched, mirror.now()
+    )
     assert await pair.hub.hub.storage.missing([fetched.checksum]) == []
 
 

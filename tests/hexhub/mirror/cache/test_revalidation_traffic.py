@@ -95,7 +95,7 @@ async def test_an_unstored_entry_from_a_member_verifies_a_tarball(world, monkeyp
 
     nodes = [await world.start_member(name) for name in ("hub1", "hub2")]
     for node in nodes:
-        monkeypatch.setattr(node.hub.hub.mirror.cache.writer, "store", full)
+        monkeypatch.setattr(node.hub.hub.mirror.cache.storer.writer, "store", full)
     mirror = nodes[0].hub.hub.mirror
     name = next(each for each in NAMES if mirror.cache.coordinator.peer_for(f"packages/{each}"))
     await mirror.package(name)

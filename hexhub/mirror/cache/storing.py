@@ -1,0 +1,189 @@
+"""Verifies downloaded and imported files, stores them and adds them to the index."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime
+
+from hexhub.clock import Clock
+from hexhub.errors import (
+    BadUpstreamResponse,
+)
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.failures import Failures
+from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
+from hexhub.mirror.cache.freshness import Freshness
+from hexhub.mirror.cache.object_writer import ObjectWriter
+from hexhub.mirror.cache.policies import (
+    CachePolicy,
+    Verified,
+)
+from hexhub.mirror.cache.rejections import Rejections
+from hexhub.mirror.client.response_body import Fetched
+from hexhub.mirror.client.response_info import ResponseInfo
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.schema import CachedFile
+from hexhub.storage import Spooled, Storage, open_referenced
+from hexhub.storage.damage import Damaged
+from hexhub.storage.memory import SmallBlobs
+
+
+class FileStorer:
+    def __init__(
+        self,
+        upstream: Upstream,
+        index: CacheIndex,
+        storage: Storage,
+        small: SmallBlobs,
+        freshness: Freshness,
+        failures: Failures,
+        rejections: Rejections,
+        clock: Clock,
+    ) -> None:
+        self._upstream = upstream
+        self._index = index
+        self._storage = storage
+        self._small = small
+        self._freshness = freshness
+        self._failures = failures
+        self._rejections = rejections
+        self._now = clock.now
+        self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
+
+    def is_lost(self, row: CachedFile) -> bool:
+        """Whether a cached file must be downloaded and stored again."""
+        return self._failures.get(row.path).is_unreadable or (
+            row.checksum in self._storage.damage and self._small.get(row.checksum) is None
+        )
+
+    async def accept(
+        self,
+        path: str,
+        policy: CachePolicy,
+        fetched: Fetched,
+        old: CachedFile | None,
+        early: Callable[[CachedFile], None] | None,
+        *,
+        lost: bool,
+    ) -> CachedFile:
+        """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
+        if old and old.checksum == fetched.checksum and not must_verify(old, policy, fetched.info):
+            if not lost:
+                self._freshness.record_etag(old, fetched.etag)
+                return old
+            if old.admission or not policy.is_signed:  # or else the key may have changed
+                await self._store_again(old, fetched, early)
+                return old
+        try:
+            verified = await policy.verify(path, fetched, old)
+        except BadUpstreamResponse as error:
+            if policy.is_signed:
+                self._rejections.add(path, fetched, error)
+            raise
+        row = self._row_of(path, fetched, self._now(), verified)
+        await self._store_and_index(row, fetched.held, old, early)
+        if lost and old is not None:
+            self._storage.damage.discard(old.checksum)
+        return row
+
+    async def _store_again(
+        self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
+    ) -> None:
+        """Store the object of an existing row. It was verified when the row was written."""
+        self._failures.get(row.path).is_unreadable = False
+        if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
+            self._small.put(fetched.checksum, fetched.held)
+            settle(row)
+        await self._store(fetched.held, fetched.checksum)
+
+    def _row_of(
+        self, path: str, fetched: Fetched, at: datetime, verified: Verified | None
+    ) -> CachedFile:
+        return CachedFile(
+            path=path,
+            checksum=fetched.checksum,
+            size=fetched.size,
+            upstream=self._upstream.settings.urls["repo"],
+            etag=fetched.etag,
+            fetched_at=at,
+            retained=verified.retained if verified else None,
+            admission=verified.admission if verified else None,
+            failure_reported_at=at if fetched.info.reports_failure else None,
+        )
+
+    async def _store_and_index(
+        self,
+        row: CachedFile,
+        held: bytes | Spooled,
+        old: CachedFile | None,
+        settle: Callable[[CachedFile], None] | None = None,
+    ) -> None:
+        """Store a verified file. Call `settle` first if the file can be served from memory."""
+        from_memory = False
+        if settle is not None and isinstance(held, bytes):
+            self._small.put(row.checksum, held)
+            if from_memory := self.writer.has_room:
+                self._index.begin_store(row)
+                settle(row)
+        try:
+            await self._store(held, row.checksum, can_wait=from_memory)
+        except BaseException:
+            self._index.end_store(row)
+            raise
+        # A row that was replaced or evicted during the write must not return.
+        if not from_memory or self._index.is_storing(row):
+            self._index.put(row, old)
+
+    async def _store(
+        self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
+    ) -> None:
+        if isinstance(held, bytes):
+            await self.writer.store(held, checksum, can_wait=can_wait)
+        else:
+            await self._storage.keep(held)
+
+    async def import_file(
+        self, path: str, policy: CachePolicy, fetched: Fetched, fetched_at: datetime
+    ) -> tuple[CachedFile, bool]:
+        """Verify and cache an imported file. Return its row and whether it was newly stored.
+
+        `fetched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
+        """
+        old = self._index.get(path)
+        if old is not None and old.checksum == fetched.checksum:
+            try:
+                await open_referenced(self._storage, old.checksum)
+            except Damaged:
+                await self._store(fetched.held, fetched.checksum)
+                return old, True
+            return old, False
+        verified = await policy.verify(path, fetched, old)
+        self._failures.discard(path)
+        self._freshness.validations.discard(path)
+        row = self._row_of(path, fetched, min(fetched_at, self._now()), verified)
+        await self._store_and_index(row, fetched.held, old)
+        return row, True
+
+    def stores_body(self, policy: CachePolicy) -> bool:
+        """Other kinds are served only once stored, which a full disk on this node would prevent."""
+        return self.writer.is_local and policy.early
+
+    async def adopt(
+        self, peer_file: ValidatedFile, policy: CachePolicy, settle: Callable[[CachedFile], None]
+    ) -> None:
+        """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
+        row, body, own = peer_file.row, peer_file.body, self._index.get(peer_file.row.path)
+        if body is not None and self.stores_body(policy):
+            await self._store_and_index(row, body, own, settle)
+        elif own is None or own.checksum != row.checksum:
+            if body is not None:
+                self._small.put(row.checksum, body)
+            self._index.put(row, own)
+        settle(row)
+
+
+def must_verify(row: CachedFile, policy: CachePolicy, info: ResponseInfo) -> bool:
+    """Whether a response with unchanged content is not enough to confirm a file."""
+    if row.admission is None:  # its own signature may be the one that failed
+        return row.signature_failed_at is not None
+    return policy.is_signed and row.admission.tls_only and not info.over_tls
