@@ -73,7 +73,7 @@ class MirrorServices:
         mirror.index.on_change = self.topics.file_changed
         if node.clustered:
             mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
-            coordinator = mirror.cache.coordinator = FetchCoordinator(
+            coordinator = mirror.cache.peers.coordinator = FetchCoordinator(
                 node.streams,
                 node.settings.name,
                 node.members,

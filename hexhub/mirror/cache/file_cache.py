@@ -33,15 +33,15 @@ from hexhub.errors import (
     Unavailable,
     Unreachable,
 )
-from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.failures import Failures
-from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.local_records import (
     ReceivedHeaders,
     Validation,
 )
+from hexhub.mirror.cache.peer_fetching import PeerFetcher
 from hexhub.mirror.cache.policies import (
     COLD_WAIT_S,
     PEER_MAX_AGE,
@@ -55,7 +55,7 @@ from hexhub.mirror.cache.storing import FileStorer, must_verify
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
-from hexhub.mirror.client.upstream import AccessDenied, Upstream
+from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
@@ -111,12 +111,9 @@ class FileCache:
         self.storer = FileStorer(
             upstream, index, storage, small, self.freshness, self.failures, self.rejections, clock
         )
-        self.coordinator: FetchCoordinator | None = None
-        """Deduplicates fetches across cluster members."""
-        self.on_peer_file: Callable[[ValidatedFile], None] = lambda peer_file: None
-        """Receives each file that another member provides."""
-        self.is_listed: Callable[[str], Awaitable[bool | None]] = _unknown
-        """Whether the signed registry lists a path; None if it cannot show that."""
+        self.peers = PeerFetcher(
+            upstream, index, trust, self.freshness, self.storer, self.signature_failures, clock
+        )
         self.answers: Counter[str] = Counter()
         """Responses by state."""
 
@@ -259,7 +256,7 @@ class FileCache:
     async def _fetch_on_miss(self, path: str, policy: CachePolicy) -> CachedFile:
         # The 404 may be this node's refusal, from before it began to delegate its fetches.
         if self.failures.is_missing(path) and not (
-            self.coordinator and self.coordinator.substitutes
+            self.peers.coordinator and self.peers.coordinator.substitutes
         ):
             raise NotFound
         failed = self.failures.error(path)
@@ -376,7 +373,7 @@ class FileCache:
             old = self._index.get(path)
             lost = old is not None and self.storer.is_lost(old)
             # Another member would only return the row of the lost object again.
-            peer_file = None if lost else await self._fetch_via_peers(path, policy, peer_max_age)
+            peer_file = None if lost else await self.peers.fetch(path, policy, peer_max_age)
             if peer_file is None:
                 if policy.prepare is not None:
                     await policy.prepare(path)
@@ -384,7 +381,7 @@ class FileCache:
                     settle(await self._fetch(path, policy, settle, lost=lost))
                     return
                 except NotFound as refusal:
-                    if (peer_file := await self._fetch_refused(path, policy, refusal)) is None:
+                    if (peer_file := await self.peers.fetch_refused(path, policy, refusal)) is None:
                         raise
             await self.storer.adopt(peer_file, policy, partial(settle, peer_file=peer_file))
         except asyncio.CancelledError:
@@ -402,83 +399,6 @@ class FileCache:
             outcome.exception()  # mark as retrieved, since no client may be waiting
             if isinstance(error, NotFound) and old is not None and policy.removed is not None:
                 self._confirm_removal(old, policy.removed, error)
-
-    async def _fetch_refused(
-        self, path: str, policy: CachePolicy, refusal: NotFound
-    ) -> ValidatedFile | None:
-        """Fetch a listed file through another voter, after a 403 or 404 for this node."""
-        may_exist = (
-            isinstance(refusal, AccessDenied)
-            and path.startswith("packages/")
-            and self._index.get("names") is None  # the upstream may have no lists
-        )
-        if self.coordinator is None or not (may_exist or await self.is_listed(path)):
-            return None
-        self.coordinator.suspect_upstream()
-        if self._index.get(path) is None:
-            with suppress(NotFound):
-                return await self._fetch_via_peer(
-                    path, policy, PEER_MAX_AGE, (self.coordinator.name,)
-                )
-        return None
-
-    async def _fetch_via_peers(
-        self, path: str, policy: CachePolicy, max_age: timedelta | None
-    ) -> ValidatedFile | None:
-        """Fetch a file through the cluster; None means fetch directly. Raises NotFound.
-
-        The upstream or a web filter may refuse only one member, so its "missing" needs a second
-        source: the signed registry, this node's own request, or the other voters.
-        """
-        coordinator = self.coordinator
-        if coordinator is None or max_age is None:
-            return None
-        skip: tuple[str, ...] = ()
-        while True:
-            try:
-                return await self._fetch_via_peer(path, policy, max_age, skip)
-            except NotFound:
-                if await self.is_listed(path) is False:
-                    raise
-                if coordinator.has_upstream_access and not self._upstream.settings.offline:
-                    return None
-                skip += (coordinator.name, coordinator.peer_for(path, skip) or "")
-                if coordinator.peer_for(path, skip) is None:
-                    raise
-
-    async def _fetch_via_peer(
-        self, path: str, policy: CachePolicy, max_age: timedelta, skip: tuple[str, ...]
-    ) -> ValidatedFile | None:
-        """Fetch a file through the responsible member outside `skip`, if any. Raises NotFound."""
-        assert self.coordinator is not None
-        if self._index.get(path) is None:
-            peer_file = await self.coordinator.fetch(
-                path, None, stores_body=self.storer.stores_body(policy), skip=skip
-            )
-        elif self.coordinator.peer_for(path, skip) is None:
-            return None
-        else:
-            with self._upstream.measure(policy.site, path) as responded:
-                peer_file = await self.coordinator.fetch(path, self.now() - max_age, skip=skip)
-                if peer_file is not None:
-                    responded()
-        if peer_file is None or not self.trust.accepts(peer_file.row):
-            return None
-        self.on_peer_file(peer_file)
-        own = self._index.get(path)
-        if own is not None and own.checksum == peer_file.row.checksum:
-            if peer_file.checked_at > self.freshness.checked_at(
-                own
-            ):  # its row may not be replicated yet
-                is_reported = peer_file.row.failure_reported_at is not None
-                own = self.signature_failures.follow_report(own, is_reported=is_reported)
-            checked_at = max(peer_file.checked_at, self.freshness.checked_at(own))
-            return ValidatedFile(own, checked_at, headers=peer_file.headers)
-        if own is not None and own.fetched_at > peer_file.row.fetched_at:
-            return None  # the member lags, and did not compare its copy with this newer one
-        if peer_file.body is not None and sha256(peer_file.body) != peer_file.row.checksum:
-            return None
-        return peer_file
 
     async def fetch_for_peer(
         self, path: str, policy: CachePolicy, newer_than: datetime | None, *, stores_body: bool
@@ -644,16 +564,12 @@ class FileCache:
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.storer.writer.close()
         await self.freshness.save()
-        if self.coordinator is not None:
-            await self.coordinator.close()
+        if self.peers.coordinator is not None:
+            await self.peers.coordinator.close()
 
 
 def _still_fetching() -> Unreachable:
     return Unreachable("the upstream is slow; the file is still being fetched", 5)
-
-
-async def _unknown(path: str) -> None:
-    return None
 
 
 async def _wait_for(fetch: _Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:

@@ -86,7 +86,7 @@ class HeaderRelay:
 
     async def _copy_from_peers(self, row: CachedFile, *, only_responsible: bool) -> None:
         """Get other members' last headers, without an upstream request."""
-        if (coordinator := self._cache.coordinator) is None:
+        if (coordinator := self._cache.peers.coordinator) is None:
             return
 
         async def copy_from(member: str) -> None:

@@ -64,7 +64,7 @@ class PackageRefresher:
     async def run(self) -> None:
         """Refresh one batch of packages, and write the pending times of use."""
         if self._poller.is_current:
-            coordinator = self._cache.coordinator
+            coordinator = self._cache.peers.coordinator
             if coordinator is None or coordinator.is_refresher():
                 await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
             await for_each(self._used(), partial(self._refresh, max_age=AFTER_USE), CONCURRENCY)

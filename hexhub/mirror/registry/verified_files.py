@@ -62,8 +62,8 @@ class VerifiedFiles(SignedFiles):
         self.facts = PackageFacts(self, facts)
         self.removals = UpstreamRemovals(self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
-        cache.on_peer_file = self._note_peer_file
-        cache.is_listed = self._is_listed
+        cache.peers.on_peer_file = self._note_peer_file
+        cache.peers.is_listed = self._is_listed
         self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,

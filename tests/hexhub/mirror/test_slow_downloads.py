@@ -284,7 +284,7 @@ async def test_one_other_member_takes_over_a_download_that_has_stalled(voters, l
     def completed():
         return sum(each.hub.mirror.upstream.results["ok"] for each in others)
 
-    others = [v for v in voters if v.hub.mirror.cache.coordinator.peer_for(TARBALL[1:])]
+    others = [v for v in voters if v.hub.mirror.cache.peers.coordinator.peer_for(TARBALL[1:])]
     requests = asyncio.gather(*(each.client.nobody.get(TARBALL) for each in others))
     await link.outlast_the_limit()
     link.piece, before = 0, completed()

@@ -207,7 +207,7 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
         async def close(self):
             pass
 
-    mirror.cache.coordinator = Peer()
+    mirror.cache.peers.coordinator = Peer()
     pair.hub.clock.ahead = timedelta(seconds=age_s)
     for path in paths:
         assert (await pair.get(path)).status == 200, path

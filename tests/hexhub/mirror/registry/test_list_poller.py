@@ -181,9 +181,9 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
     async def fetch(path, newer_than, skip):
         return ValidatedFile(old, polled.hub.clock.now()) if path == "versions" else None
 
-    mirror.cache.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
+    mirror.cache.peers.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
     await poll(polled, seconds=30)
-    mirror.cache.coordinator = None
+    mirror.cache.peers.coordinator = None
     assert mirror.index.get("versions") == new != old
 
 
