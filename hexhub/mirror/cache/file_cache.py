@@ -27,18 +27,16 @@ import structlog
 from hexhub.clock import Clock
 from hexhub.errors import (
     BadUpstreamResponse,
-    HubError,
     NotFound,
-    SignatureFailure,
     Unavailable,
     Unreachable,
 )
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.downloading import Downloader
 from hexhub.mirror.cache.failures import Failures
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.local_records import (
-    ReceivedHeaders,
     Validation,
 )
 from hexhub.mirror.cache.peer_fetching import PeerFetcher
@@ -51,10 +49,9 @@ from hexhub.mirror.cache.policies import (
 )
 from hexhub.mirror.cache.rejections import Rejections
 from hexhub.mirror.cache.signature_failures import SignatureFailures
-from hexhub.mirror.cache.storing import FileStorer, must_verify
+from hexhub.mirror.cache.storing import FileStorer
 from hexhub.mirror.client.progress import Progress
-from hexhub.mirror.client.response_body import SMALL, Fetched
-from hexhub.mirror.client.response_info import ResponseInfo
+from hexhub.mirror.client.response_body import SMALL
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
@@ -116,6 +113,17 @@ class FileCache:
         )
         self.answers: Counter[str] = Counter()
         """Responses by state."""
+        self._downloader = Downloader(
+            upstream,
+            index,
+            self.freshness,
+            self.storer,
+            self.failures,
+            self.rejections,
+            self.signature_failures,
+            self.answers,
+            clock,
+        )
 
     @property
     def upstream_name(self) -> str:
@@ -198,7 +206,7 @@ class FileCache:
 
     async def repair(self, path: str, policy: CachePolicy) -> None:
         """Download a cached file again and wait until it is stored."""
-        await self._fetch(path, policy, None, lost=True)
+        await self._downloader.download(path, policy, None, self.progress_of(path), lost=True)
 
     async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
@@ -378,7 +386,10 @@ class FileCache:
                 if policy.prepare is not None:
                     await policy.prepare(path)
                 try:
-                    settle(await self._fetch(path, policy, settle, lost=lost))
+                    progress = self.progress_of(path)
+                    settle(
+                        await self._downloader.download(path, policy, settle, progress, lost=lost)
+                    )
                     return
                 except NotFound as refusal:
                     if (peer_file := await self.peers.fetch_refused(path, policy, refusal)) is None:
@@ -433,74 +444,6 @@ class FileCache:
                 await open_referenced(self._storage, copy.row.checksum)
         return found
 
-    async def _fetch(
-        self,
-        path: str,
-        policy: CachePolicy,
-        settle: Callable[[CachedFile], None] | None,
-        *,
-        lost: bool,
-    ) -> CachedFile:
-        old = self._index.get(path)
-        served = False
-
-        def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
-            if policy.has_headers and not served:
-                self.freshness.record_headers(
-                    row, ReceivedHeaders(row.checksum, self.now(), info.headers)
-                )
-            if policy.is_signed:
-                return self.signature_failures.follow_report(row, is_reported=info.reports_failure)
-            return row
-
-        def serve_early(info: ResponseInfo, row: CachedFile) -> None:
-            nonlocal served
-            assert settle is not None
-            settle(received(info, row))
-            served = True
-
-        async def take(fetched: Fetched) -> CachedFile:
-            early = partial(serve_early, fetched.info) if policy.early and settle else None
-            row = await self.storer.accept(path, policy, fetched, old, early, lost=lost)
-            return received(fetched.info, row)
-
-        def unchanged(info: ResponseInfo) -> CachedFile | None:
-            if rejected is not None:
-                raise self.rejections.repeat(rejected)
-            assert old is not None
-            lacks_headers = (
-                policy.has_headers and not info.headers and self.freshness.headers.are_expected(old)
-            )
-            return None if lacks_headers or must_verify(old, policy, info) else received(info, old)
-
-        rejected = None if lost else self.rejections.unchanged(path)
-        etag = rejected.etag if rejected else self.freshness.etag(old) if old and not lost else None
-        request = partial(
-            self._upstream.fetch,
-            policy.site,
-            path.removeprefix("api/"),
-            take,
-            size_max=policy.size_max,
-            accept=policy.accept,
-            urgent=old is None or lost or policy.is_list or policy.is_urgent,
-            progress=(self.progress_of(path) or Progress()) if policy.is_archive else None,
-        )
-        try:
-            # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
-            row = await request(etag=etag, unchanged=unchanged) or await request()
-        except NotFound:
-            self.failures.record(path).absent_until = self.now() + policy.absent
-            raise
-        except HubError as error:
-            if policy.is_signed and isinstance(error, SignatureFailure):
-                self.signature_failures.add(path, error)
-            # A cached failure would make clients receive the previous file, which is outdated.
-            if not served:
-                self._note_failure(path, error)
-            raise
-        assert row is not None
-        return row
-
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
         self.freshness.validations.discard(path)
@@ -540,17 +483,6 @@ class FileCache:
         return (
             row is not None and row.rejected_at is not None and not self.failures.is_missing(path)
         )
-
-    def _note_failure(self, path: str, error: HubError) -> None:
-        self.failures.add_error(path, error)
-        if isinstance(error, BadUpstreamResponse):
-            self.answers["refused"] += 1
-            structlog.get_logger().warning(
-                "upstream response rejected",
-                upstream=self.upstream_name,
-                path=path,
-                reason=str(error),
-            )
 
     async def close(self) -> None:
         """Store the files that were already served, and cancel the other downloads and writes."""
