@@ -93,7 +93,7 @@ class Dispatcher:
         """Close each connection after its response, and end the waits for slow downloads."""
         self.closing = True
         for mirror in self._hub.upstreams.mirrors():
-            mirror.cache.end_slow_waits()
+            mirror.cache.running.end_slow_waits()
 
     async def __call__(self, request: BaseRequest) -> StreamResponse:
         request_id = _request_id(request)

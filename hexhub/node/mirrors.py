@@ -81,7 +81,7 @@ class MirrorServices:
                 self.clock,
                 settings.name,
                 self.health,
-                mirror.cache.progress_of,
+                mirror.cache.running.progress_of,
             )
             mirror.upstream.limits.on_slow_progress = coordinator.report_busy_link
             coordinator.on_link_busy = mirror.upstream.limits.members_archives.advance

@@ -42,14 +42,14 @@ def rules() -> None:
 def rules_list(options: Options, as_json: bool) -> None:
     """List the rules of every repository."""
     value = options.request("GET", "/rules")
-    rows = [
-        [row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16]]
+    rows: list[tuple[str, ...]] = [
+        (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
         for row in value
     ]
-    titles = ["REPOSITORY", "RULE", "VALUE", "SINCE"]
+    titles: tuple[str, ...] = ("REPOSITORY", "RULE", "VALUE", "SINCE")
     if any(row.get("reason") for row in value):
-        titles.append("REASON")
-        rows = [[*cells, row["reason"] or ""] for cells, row in zip(rows, value, strict=True)]
+        titles += ("REASON",)
+        rows = [(*cells, row["reason"] or "") for cells, row in zip(rows, value, strict=True)]
     show(value, as_json, format_table(rows, titles) if rows else "no rules")
 
 

@@ -64,7 +64,7 @@ class Failures:
 
     def record(self, path: str) -> Failure:
         """Return a path's record, to add a failure to it. The oldest one makes room."""
-        found = self.by_path[path] = self.by_path.pop(path, None) or Failure()
+        found = self.by_path[path] = self.by_path.pop(path, Failure())
         if len(self.by_path) > REMEMBERED_MAX:
             del self.by_path[next(iter(self.by_path))]
         return found

@@ -84,7 +84,7 @@ class ValidatedFile(msgspec.Struct, frozen=True):
 class FetchReply(msgspec.Struct, frozen=True):
     """If no field is set, the fetch failed and the caller must fetch the file directly."""
 
-    vouched: ValidatedFile | None = None
+    file: ValidatedFile | None = msgspec.field(default=None, name="vouched")
     missing: bool = False
     idle_s: float | None = None
     """The reply to `progress_of`: the time since that download last advanced."""
@@ -193,7 +193,7 @@ class FetchCoordinator:
             return None
         if answer.missing:
             raise NotFound
-        return answer.vouched
+        return answer.file
 
     @asynccontextmanager
     async def _limit_time(self, member: str, path: str) -> AsyncIterator[None]:

@@ -14,9 +14,9 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field, replace
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -48,6 +48,7 @@ from hexhub.mirror.cache.policies import (
     Removed,
 )
 from hexhub.mirror.cache.rejections import Rejections
+from hexhub.mirror.cache.running_fetches import Fetch, RunningFetches, still_fetching, wait_for
 from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.cache.storing import FileStorer
 from hexhub.mirror.client.progress import Progress
@@ -67,17 +68,6 @@ PEER_LIST_WAIT_S = 8.0
 """How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Fetch:
-    outcome: asyncio.Future[CachedFile]
-    began: float
-    peer_max_age: timedelta | None
-    """The age up to which it accepts the responsible member's copy; None if it accepts none."""
-    progress: Progress | None
-    """None unless the file is an archive."""
-    waits: set[asyncio.Timeout] = field(default_factory=set)
-
-
 class FileCache:
     def __init__(
         self,
@@ -95,7 +85,7 @@ class FileCache:
         self._small = small
         self.now = clock.now
         self._timings = clock.timings
-        self._fetches: dict[str, _Fetch] = {}
+        self.running = RunningFetches()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._confirming: dict[str, asyncio.Task[bool]] = {}
         self.trust = trust
@@ -206,14 +196,16 @@ class FileCache:
 
     async def repair(self, path: str, policy: CachePolicy) -> None:
         """Download a cached file again and wait until it is stored."""
-        await self._downloader.download(path, policy, None, self.progress_of(path), lost=True)
+        await self._downloader.download(
+            path, policy, None, self.running.progress_of(path), lost=True
+        )
 
     async def _refetched(self, row: CachedFile, policy: CachePolicy) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         if self.failures.is_missing(row.path):
             return CacheResult(row, "stale", self.freshness.age(row))
         fetch = partial(self.revalidate, row, policy, policy.wait_s, slow_wait_s=policy.slow_wait_s)
-        if row.path in self._fetches:  # possibly a conditional request, which stores nothing
+        if self.running.is_fetching(row.path):  # a conditional request would store nothing
             copy = await fetch()
             if copy.failed or not self.storer.is_lost(copy.row):
                 return copy
@@ -272,9 +264,9 @@ class FileCache:
             raise failed.with_traceback(None)
         fetch = self._start_fetch(path, policy, FETCHES_MAX)
         try:
-            return await _wait_for(fetch, policy.wait_s, policy.slow_wait_s)
+            return await wait_for(fetch, policy.wait_s, policy.slow_wait_s)
         except TimeoutError:
-            raise _still_fetching() from None
+            raise still_fetching() from None
 
     async def revalidate(
         self,
@@ -293,7 +285,7 @@ class FileCache:
             began = self.now()
             while True:
                 fetch = self._start_fetch(row.path, policy, FETCHES_MAX // 2, peer_max_age)
-                new = await _wait_for(fetch, wait_s, slow_wait_s)
+                new = await wait_for(fetch, wait_s, slow_wait_s)
                 # A fetch that was already running may have accepted an older copy from a member.
                 if fetch.peer_max_age is None:
                     break
@@ -342,16 +334,16 @@ class FileCache:
         policy: CachePolicy,
         limit: int,
         peer_max_age: timedelta | None = PEER_MAX_AGE,
-    ) -> _Fetch:
+    ) -> Fetch:
         """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
-        fetch = self._fetches.get(path)
+        fetch = self.running.by_path.get(path)
         if fetch is None:
-            if len(self._fetches) >= limit:
+            if len(self.running.by_path) >= limit:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
             progress = Progress() if policy.is_archive else None
-            fetch = self._fetches[path] = _Fetch(outcome, loop.time(), peer_max_age, progress)
+            fetch = self.running.by_path[path] = Fetch(outcome, loop.time(), peer_max_age, progress)
             self._spawn(self._run(path, policy, outcome, peer_max_age))
         return fetch
 
@@ -373,7 +365,7 @@ class FileCache:
             self.failures.end(path)
             self.freshness.validations.put(path, Validation(row.checksum, checked_at))
             self.freshness.record_headers(row, peer_file.headers if peer_file else None)
-            self._fetches.pop(path, None)
+            self.running.by_path.pop(path, None)
             outcome.set_result(row)
 
         old = None
@@ -386,7 +378,7 @@ class FileCache:
                 if policy.prepare is not None:
                     await policy.prepare(path)
                 try:
-                    progress = self.progress_of(path)
+                    progress = self.running.progress_of(path)
                     settle(
                         await self._downloader.download(path, policy, settle, progress, lost=lost)
                     )
@@ -396,7 +388,7 @@ class FileCache:
                         raise
             await self.storer.adopt(peer_file, policy, partial(settle, peer_file=peer_file))
         except asyncio.CancelledError:
-            self._fetches.pop(path, None)
+            self.running.by_path.pop(path, None)
             outcome.cancel()
             raise
         except Exception as error:
@@ -405,7 +397,7 @@ class FileCache:
                     "failed to cache upstream file", path=path, reason=str(error)
                 )
                 return
-            self._fetches.pop(path, None)
+            self.running.by_path.pop(path, None)
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
             if isinstance(error, NotFound) and old is not None and policy.removed is not None:
@@ -450,33 +442,6 @@ class FileCache:
         self.failures.discard(path)
         self._index.drop(path)
 
-    def is_fetching(self, path: str) -> bool:
-        """Whether a file is being downloaded or revalidated."""
-        return path in self._fetches
-
-    def progress_of(self, path: str) -> Progress | None:
-        """Return the progress of an archive that is being fetched."""
-        fetch = self._fetches.get(path)
-        return fetch.progress if fetch else None
-
-    @asynccontextmanager
-    async def without_slow_wait(self, path: str) -> AsyncIterator[None]:
-        """Wait for an archive only as long as for any other file. Raises Unreachable."""
-        fetch = self._fetches.get(path)
-        began = fetch.began if fetch else asyncio.get_running_loop().time()
-        try:
-            async with asyncio.timeout_at(began + COLD_WAIT_S):
-                yield
-        except TimeoutError:
-            raise _still_fetching() from None
-
-    def end_slow_waits(self) -> None:
-        """Return 503 for slow archives, so that a stopping node neither waits nor drops clients."""
-        for fetch in self._fetches.values():
-            for wait in fetch.waits:
-                if not wait.expired():
-                    wait.reschedule(fetch.began + COLD_WAIT_S)
-
     def is_rolled_back(self, path: str) -> bool:
         """Whether the upstream's file was rejected as a rollback, and it has not refused it since."""
         row = self._index.get(path)
@@ -498,19 +463,3 @@ class FileCache:
         await self.freshness.save()
         if self.peers.coordinator is not None:
             await self.peers.coordinator.close()
-
-
-def _still_fetching() -> Unreachable:
-    return Unreachable("the upstream is slow; the file is still being fetched", 5)
-
-
-async def _wait_for(fetch: _Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:
-    """Wait for a fetch, until `wait_s` after it began or last advanced. Raises TimeoutError."""
-    left_s = fetch.began + wait_s - asyncio.get_running_loop().time()
-    progress = fetch.progress or Progress()
-    async with progress.timeout(left_s, idle_s=wait_s, max_s=slow_wait_s) as wait:
-        fetch.waits.add(wait)
-        try:
-            return await asyncio.shield(fetch.outcome)
-        finally:
-            fetch.waits.remove(wait)

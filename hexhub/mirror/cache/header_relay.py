@@ -74,7 +74,7 @@ class HeaderRelay:
 
     async def _renew(self, copy: CacheResult, policy: CachePolicy) -> CacheResult:
         cache, path = self._cache, copy.row.path
-        if copy.state == "hit" or cache.is_fetching(path):
+        if copy.state == "hit" or cache.running.is_fetching(path):
             max_age = min(PEER_MAX_AGE, self._age_of_keys(cache.now()))
             copy = await cache.revalidate(copy.row, policy, peer_max_age=max_age)
         if copy.state != "stale" and self._is_due(copy.row):

@@ -166,14 +166,14 @@ async def wait_for_download(
     try:
         return await get()
     except Unreachable:
-        if not mirror.cache.is_fetching(path):
+        if not mirror.cache.running.is_fetching(path):
             raise
     await _until_fetched(mirror, path)
     return await get()
 
 
 async def _until_fetched(mirror: Mirror, path: str) -> None:
-    while mirror.cache.is_fetching(path):  # noqa: ASYNC110
+    while mirror.cache.running.is_fetching(path):  # noqa: ASYNC110
         await asyncio.sleep(POLL_S)
 
 
@@ -182,7 +182,7 @@ async def _verdicts(mirror: Mirror, known: KnownPackage) -> PackageVerdicts:
     verdicts = await mirror.verdicts.of_package(known)
     if verdicts.error is not None and known.entry is not None:
         path = f"tarballs/{known.name}-{upstream_licenses.newest(known.entry).version}.tar"
-        if mirror.cache.is_fetching(path):
+        if mirror.cache.running.is_fetching(path):
             await _until_fetched(mirror, path)
             return await mirror.verdicts.of_package(known)
     return verdicts

@@ -24,7 +24,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.hosted_copies import HostedCopies
-from hexhub.mirror.registry.signed_files import SignedFiles
+from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import (
     PUBLIC,
@@ -49,7 +49,7 @@ CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
 
 
 class PrivateNames:
-    def __init__(self, upstream: Upstream, files: SignedFiles) -> None:
+    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
         self._upstream = upstream
         self._files = files
         self.hosted_copies = HostedCopies(upstream, files)

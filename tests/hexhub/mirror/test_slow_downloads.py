@@ -197,7 +197,7 @@ async def test_neither_a_page_nor_a_stopping_node_waits_for_a_slow_download(link
         with pytest.raises(Unreachable, match="still being fetched"):
             await cache_tarball(call, SimpleNamespace(package="large", version="1.0.0"))
         assert not request.done()
-        hub.hub.mirror.cache.end_slow_waits()
+        hub.hub.mirror.cache.running.end_slow_waits()
         link.piece = STEP  # an uninterrupted request would now succeed
         assert (await request).status == 503
         link.is_open = True

@@ -36,7 +36,7 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
     await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES[:3]))
     await eventually(lambda: mirror.upstream.is_slow("repo"))
     with monkeypatch.context() as patch:
-        patch.setattr("hexhub.mirror.cache.file_cache._wait_for", None)
+        patch.setattr("hexhub.mirror.cache.file_cache.wait_for", None)
         response = await pair.get("/packages/p3")
     assert (response.status, response.headers["X-Cache"]) == (200, "STALE")
     await eventually(lambda: pair.between.requests["/packages/p3"] == 2)

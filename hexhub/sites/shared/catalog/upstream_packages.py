@@ -74,7 +74,7 @@ async def cache_tarball(call: Call, release: Release) -> bytes:
     path = f"tarballs/{release.package}-{release.version}.tar"
     if mirror is None or (mirror.cached.get(path) is None and call.actor.anonymous):
         raise NotFound("The files of this release are not cached yet. Sign in to fetch them.")
-    async with mirror.cache.without_slow_wait(path):  # a page is useful without its README
+    async with mirror.cache.running.without_slow_wait(path):  # a page is useful without its README
         return (await mirror.tarball(release.package, release.version)).row.checksum
 
 

@@ -1,0 +1,78 @@
+"""Tracks the fetches that concurrent requests share, and bounds the waits for them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+from hexhub.errors import (
+    Unreachable,
+)
+from hexhub.mirror.cache.policies import (
+    COLD_WAIT_S,
+)
+from hexhub.mirror.client.progress import Progress
+from hexhub.schema import CachedFile
+
+
+@dataclass(frozen=True, slots=True)
+class Fetch:
+    outcome: asyncio.Future[CachedFile]
+    began: float
+    peer_max_age: timedelta | None
+    """The age up to which it accepts the responsible member's copy; None if it accepts none."""
+    progress: Progress | None
+    """None unless the file is an archive."""
+    waits: set[asyncio.Timeout] = field(default_factory=set)
+
+
+class RunningFetches:
+    def __init__(self) -> None:
+        self.by_path: dict[str, Fetch] = {}
+
+    def is_fetching(self, path: str) -> bool:
+        """Whether a file is being downloaded or revalidated."""
+        return path in self.by_path
+
+    def progress_of(self, path: str) -> Progress | None:
+        """Return the progress of an archive that is being fetched."""
+        fetch = self.by_path.get(path)
+        return fetch.progress if fetch else None
+
+    @asynccontextmanager
+    async def without_slow_wait(self, path: str) -> AsyncIterator[None]:
+        """Wait for an archive only as long as for any other file. Raises Unreachable."""
+        fetch = self.by_path.get(path)
+        began = fetch.began if fetch else asyncio.get_running_loop().time()
+        try:
+            async with asyncio.timeout_at(began + COLD_WAIT_S):
+                yield
+        except TimeoutError:
+            raise still_fetching() from None
+
+    def end_slow_waits(self) -> None:
+        """Return 503 for slow archives, so that a stopping node neither waits nor drops clients."""
+        for fetch in self.by_path.values():
+            for wait in fetch.waits:
+                if not wait.expired():
+                    wait.reschedule(fetch.began + COLD_WAIT_S)
+
+
+def still_fetching() -> Unreachable:
+    """Return the error for a client that cannot wait any longer."""
+    return Unreachable("the upstream is slow; the file is still being fetched", 5)
+
+
+async def wait_for(fetch: Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:
+    """Wait for a fetch, until `wait_s` after it began or last advanced. Raises TimeoutError."""
+    left_s = fetch.began + wait_s - asyncio.get_running_loop().time()
+    progress = fetch.progress or Progress()
+    async with progress.timeout(left_s, idle_s=wait_s, max_s=slow_wait_s) as wait:
+        fetch.waits.add(wait)
+        try:
+            return await asyncio.shield(fetch.outcome)
+        finally:
+            fetch.waits.remove(wait)
