@@ -249,9 +249,13 @@ class FileCache:
             patient or self.failures.was_missing(path) or not self._upstream.is_slow(policy.site)
         ):
             return await self.revalidate(row, policy, peer_max_age=policy.fresh)
+        self.revalidate_soon(path, policy)
+        return CacheResult(row, "stale", age, failed=expired)
+
+    def revalidate_soon(self, path: str, policy: CachePolicy) -> None:
+        """Start a revalidation in the background."""
         with suppress(Unavailable):  # too many fetches; the next request tries again
             self._start_fetch(path, policy, FETCHES_MAX // 2, policy.fresh)
-        return CacheResult(row, "stale", age, failed=expired)
 
     async def _fetch_on_miss(self, path: str, policy: CachePolicy) -> CachedFile:
         # The 404 may be this node's refusal, from before it began to delegate its fetches.

@@ -24,6 +24,7 @@ from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import AccessDenied, Upstream
+from hexhub.mirror.registry.companions import Companions
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
@@ -70,6 +71,7 @@ class ReleaseStatuses:
         self._poller = poller
         self._names = names
         self._rules = rules
+        self._companions = Companions(files, names)
         self._probed: tuple[datetime, bool] | None = None
         self._lists_failed_at: datetime | None = None
         self._update_failed_at: datetime | None = None
@@ -84,7 +86,11 @@ class ReleaseStatuses:
         """
         await self._names.require_requestable(name)
         is_checked = not trust_lists or self._rules.for_repository(self._upstream.name).needs_facts
+        if trust_lists and self._poller.is_current:
+            self._companions.revalidate_with(name)
         copy, known = await self._read(name, newer_than, trust_lists, is_checked)
+        if trust_lists:
+            self._companions.record(known.entry)
         may_wait = not trust_lists or not self._upstream.is_slow("repo")
         if known.is_contradicted and (is_checked or known.removed) and may_wait:
             # Either file is probably just older than the other, and must not block a build for that.
@@ -108,7 +114,11 @@ class ReleaseStatuses:
                 path, self._files.package, await self._poller.confirmation(path)
             )
 
-        return (await self._cache.read(find, lambda copy: self._files.read_package(copy.row)))[0]
+        if self._poller.is_current:
+            self._companions.revalidate_with(name)
+        copy, entry = await self._cache.read(find, lambda each: self._files.read_package(each.row))
+        self._companions.record(entry)
+        return copy
 
     async def _read(
         self, name: str, newer_than: datetime | None, trust_lists: bool, is_checked: bool

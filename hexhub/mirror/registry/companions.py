@@ -1,0 +1,53 @@
+"""Revalidates a build's packages with advisories together, when a client requests the first one.
+
+The lists cannot confirm such a package. A client without a lock file discovers its dependencies
+level by level, and would wait for one upstream round trip on each.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime, timedelta
+from itertools import islice
+
+from hexhub.errors import HubError
+from hexhub.formats.repository import registry as wire
+from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+
+SAME_BUILD = timedelta(seconds=10)
+COMPANIONS_MAX = 32
+REMEMBERED_MAX = 500
+
+
+class Companions:
+    def __init__(self, files: VerifiedFiles, names: PrivateNames) -> None:
+        self._files = files
+        self._names = names
+        self._requested_at: dict[str, datetime] = {}
+
+    def record(self, entry: wire.RegistryPackage | None) -> None:
+        """Note that a client received an entry."""
+        if entry is not None and entry.advisories:
+            self._requested_at.pop(entry.name, None)
+            self._requested_at[entry.name] = self._files.cache.now()
+            if len(self._requested_at) > REMEMBERED_MAX:
+                del self._requested_at[next(iter(self._requested_at))]
+
+    def revalidate_with(self, name: str) -> None:
+        """If a package has expired, also revalidate those that were last requested with it."""
+        if (at := self._requested_at.get(name)) is None or not self._has_expired(name):
+            return
+        gaps = sorted((abs(each - at), other) for other, each in self._requested_at.items())
+        for gap, other in islice(gaps, COMPANIONS_MAX):
+            if gap <= SAME_BUILD:
+                del self._requested_at[other]  # until a client requests it again
+                with suppress(HubError):
+                    self._names.require_public(other)
+                    if self._has_expired(other):
+                        self._files.cache.revalidate_soon(f"packages/{other}", self._files.package)
+
+    def _has_expired(self, name: str) -> bool:
+        row, fresh = self._files.index.get(f"packages/{name}"), self._files.package.fresh
+        assert fresh is not None
+        return row is not None and self._files.cache.freshness.age(row) >= fresh
