@@ -40,6 +40,8 @@ class Timings:
     """A faster response never counts as slow, whatever UPSTREAM_WAIT is."""
     mirror_store_delay_s: float = 0.025
     """How long a downloaded file that is served from memory waits for others to share its write."""
+    mirror_store_wait_s: float = 3.0
+    """How long clients wait for any other file's write, before they receive a temporary copy."""
     mirror_last_store_s: float = 2.0
     """How long a shutdown waits for the files that were served from memory to be stored."""
     archive_download_s: float = 1800.0

@@ -11,7 +11,7 @@ from aiohttp.web import BaseRequest, Response, StreamResponse
 
 from hexhub.errors import Unavailable
 from hexhub.http import conditional, sendfile
-from hexhub.storage import Blob, Storage, open_referenced
+from hexhub.storage import Blob, Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.memory import SmallBlobs
 
@@ -92,7 +92,7 @@ async def serve(
         if address is not None and await _bucket_serves(storage, checksum):
             found = {"Location": address, "Cache-Control": "no-store"}
             return Response(status=302, headers=found)
-    blob = await open_referenced(storage, checksum)
+    blob = await small.open(storage, checksum)
     if blob.size <= SMALL:
         body = await blob.read()
         small.put(checksum, body)

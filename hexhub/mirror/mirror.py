@@ -284,12 +284,13 @@ class Mirror:
     async def require_stored(self, served: CachedFile) -> None:
         """Wait until a served file is in storage, and replace a lost object. Raises Unavailable.
 
-        A small file is served from memory even if its write fails.
+        A verified file is served even if its write fails.
         """
         path = served.path
         await self.index.wait_until_stored(path)
         row = self.index.get_any(path)
         if row is None or (row.checksum != served.checksum and row.fetched_at < served.fetched_at):
+            self.cache.failures.get(path).unstored = None  # the next attempt stores it again
             raise Unavailable(f"{path} could not be stored; check the hub's storage and log")
         try:
             await open_referenced(self._storage, row.checksum)

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from cachetools import LRUCache
 
+from hexhub.storage import Blob, Storage, open_referenced
+from hexhub.storage.unstored import UnstoredFiles
+
 MEMORY_MAX = 64 * 1024 * 1024
 
 
@@ -12,6 +15,11 @@ class SmallBlobs:
 
     def __init__(self, size_max: int = MEMORY_MAX) -> None:
         self._cache: LRUCache[bytes, bytes] = LRUCache(size_max, len)
+        self.unstored = UnstoredFiles()
+
+    async def open(self, storage: Storage, checksum: bytes) -> Blob:
+        """Open an object that is not in memory, even if storage has not accepted it."""
+        return self.unstored.get(checksum) or await open_referenced(storage, checksum)
 
     def get(self, checksum: bytes) -> bytes | None:
         """Return the cached content of an object, or None."""

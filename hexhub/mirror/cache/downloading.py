@@ -86,7 +86,7 @@ class Downloader:
             served = True
 
         async def take(fetched: Fetched) -> CachedFile:
-            early = partial(serve_early, fetched.info) if policy.early and settle else None
+            early = partial(serve_early, fetched.info) if settle else None
             row = await self._storer.accept(path, policy, fetched, old, early, lost=lost)
             return received(fetched.info, row)
 

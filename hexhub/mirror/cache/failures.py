@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from hexhub.errors import (
     HubError,
 )
+from hexhub.schema import CachedFile
 
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
@@ -49,6 +50,8 @@ class Failure:
     """The end of any other cached failure, and its error."""
     is_unreadable: bool = False
     """Whether the next fetch must download and store the file again."""
+    unstored: CachedFile | None = None
+    """A verified download that storage refused."""
     rejection: Rejection | None = None
     signature: BadSignature | None = None
 

@@ -258,6 +258,8 @@ class FileCache:
             self._start_fetch(path, policy, FETCHES_MAX // 2, policy.fresh)
 
     async def _fetch_on_miss(self, path: str, policy: CachePolicy) -> CachedFile:
+        if (row := self.storer.unstored(path)) is not None and self.trust.accepts(row):
+            return row
         # The 404 may be this node's refusal, from before it began to delegate its fetches.
         if self.failures.is_missing(path) and not (
             self.peers.coordinator and self.peers.coordinator.substitutes
@@ -432,9 +434,14 @@ class FileCache:
         )
         if body is not None and stores_body:
             return found
-        async with asyncio.timeout(COLD_WAIT_S):
+        is_overdue = self._small.unstored.get(copy.row.checksum) is not None
+        async with asyncio.timeout(
+            self._timings.mirror_store_wait_s if is_overdue else COLD_WAIT_S
+        ):
             self.storer.writer.hurry()
             await self._index.wait_until_stored(path)
+            if self.failures.get(path).unstored == copy.row:
+                raise Unavailable("this member cannot store the file")
             # A downloaded file stays in the index only if it was stored.
             if copy.state != "miss" or self._index.get(path) != copy.row:
                 await open_referenced(self._storage, copy.row.checksum)

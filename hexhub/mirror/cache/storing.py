@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from datetime import datetime
+from functools import partial
 
 from hexhub.clock import Clock
 from hexhub.errors import (
     BadUpstreamResponse,
+    Unavailable,
 )
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.failures import Failures
@@ -26,6 +29,7 @@ from hexhub.schema import CachedFile
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.unstored import HELD_FOR_S, OpenFile
 
 
 class FileStorer:
@@ -48,6 +52,7 @@ class FileStorer:
         self._failures = failures
         self._rejections = rejections
         self._now = clock.now
+        self._timings = clock.timings
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
 
     def is_lost(self, row: CachedFile) -> bool:
@@ -62,7 +67,7 @@ class FileStorer:
         policy: CachePolicy,
         fetched: Fetched,
         old: CachedFile | None,
-        early: Callable[[CachedFile], None] | None,
+        settle: Callable[[CachedFile], None] | None,
         *,
         lost: bool,
     ) -> CachedFile:
@@ -72,7 +77,9 @@ class FileStorer:
                 self._freshness.record_etag(old, fetched.etag)
                 return old
             if old.admission or not policy.is_signed:  # or else the key may have changed
-                await self._store_again(old, fetched, early)
+                self._failures.get(path).is_unreadable = False
+                serve = partial(settle, old) if settle else None
+                await self._store_or_serve(old, fetched.held, serve, early=policy.early)
                 return old
         try:
             verified = await policy.verify(path, fetched, old)
@@ -81,20 +88,10 @@ class FileStorer:
                 self._rejections.add(path, fetched, error)
             raise
         row = self._row_of(path, fetched, self._now(), verified)
-        await self._store_and_index(row, fetched.held, old, early)
+        await self._store_and_index(row, fetched.held, old, settle, early=policy.early)
         if lost and old is not None:
             self._storage.damage.discard(old.checksum)
         return row
-
-    async def _store_again(
-        self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
-    ) -> None:
-        """Store the object of an existing row. It was verified when the row was written."""
-        self._failures.get(row.path).is_unreadable = False
-        if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
-            self._small.put(fetched.checksum, fetched.held)
-            settle(row)
-        await self._store(fetched.held, fetched.checksum)
 
     def _row_of(
         self, path: str, fetched: Fetched, at: datetime, verified: Verified | None
@@ -117,22 +114,82 @@ class FileStorer:
         held: bytes | Spooled,
         old: CachedFile | None,
         settle: Callable[[CachedFile], None] | None = None,
+        *,
+        early: bool = False,
     ) -> None:
-        """Store a verified file. Call `settle` first if the file can be served from memory."""
-        from_memory = False
-        if settle is not None and isinstance(held, bytes):
-            self._small.put(row.checksum, held)
-            if from_memory := self.writer.has_room:
-                self._index.begin_store(row)
-                settle(row)
+        """Store a verified file. Call `settle` first if the file is served before that."""
+        is_served = False
+
+        def serve() -> None:
+            nonlocal is_served
+            assert settle is not None
+            is_served = True
+            self._index.begin_store(row)
+            settle(row)
+
         try:
-            await self._store(held, row.checksum, can_wait=from_memory)
+            await self._store_or_serve(row, held, serve if settle else None, early=early)
         except BaseException:
             self._index.end_store(row)
             raise
         # A row that was replaced or evicted during the write must not return.
-        if not from_memory or self._index.is_storing(row):
+        if not is_served or self._index.is_storing(row):
             self._index.put(row, old)
+
+    async def _store_or_serve(
+        self,
+        row: CachedFile,
+        held: bytes | Spooled,
+        serve: Callable[[], None] | None,
+        *,
+        early: bool,
+    ) -> None:
+        """Store a file. `serve` is called if clients must not wait for a slow or failed write."""
+        if serve is None:
+            await self._store(held, row.checksum)
+        elif early and isinstance(held, bytes) and self.writer.has_room:
+            self._small.put(row.checksum, held)
+            serve()
+            await self._store(held, row.checksum, can_wait=True)
+        else:
+            await self._store_with_fallback(row, held, serve)
+
+    async def _store_with_fallback(
+        self, row: CachedFile, held: bytes | Spooled, serve: Callable[[], None]
+    ) -> None:
+        copy, is_served = held if isinstance(held, bytes) else OpenFile(held), False
+
+        def serve_copy(*, has_failed: bool) -> None:
+            nonlocal is_served
+            if isinstance(copy, bytes):
+                self._small.put(row.checksum, copy)
+                can_serve = has_failed or self.writer.has_room
+            else:
+                can_serve = self._small.unstored.hold(copy)
+            if can_serve and not is_served:
+                is_served = True
+                serve()
+
+        wait_s = self._timings.mirror_store_wait_s
+        timer = asyncio.get_running_loop().call_later(wait_s, partial(serve_copy, has_failed=False))
+        try:
+            await self._store(held, row.checksum)
+            self._small.unstored.discard(row.checksum)
+        except Unavailable:
+            serve_copy(has_failed=True)
+            self._failures.record(row.path).unstored = row
+            raise
+        finally:
+            timer.cancel()
+            copy = b""  # a cached error's traceback must not keep the file open
+
+    def unstored(self, path: str) -> CachedFile | None:
+        """Return a file that storage just refused, for a client that retries after a timeout."""
+        row = self._failures.get(path).unstored
+        if row is None or not 0 <= (self._now() - row.fetched_at).total_seconds() < HELD_FOR_S:
+            return None
+        is_held = self._small.get(row.checksum) or self._small.unstored.get(row.checksum)
+        return row if is_held else None
 
     async def _store(
         self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
@@ -165,7 +222,7 @@ class FileStorer:
         return row, True
 
     def stores_body(self, policy: CachePolicy) -> bool:
-        """Other kinds are served only once stored, which a full disk on this node would prevent."""
+        """Whether this node stores a file that a member sends, instead of awaiting replication."""
         return self.writer.is_local and policy.early
 
     async def adopt(
@@ -174,7 +231,7 @@ class FileStorer:
         """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
         row, body, own = peer_file.row, peer_file.body, self._index.get(peer_file.row.path)
         if body is not None and self.stores_body(policy):
-            await self._store_and_index(row, body, own, settle)
+            await self._store_and_index(row, body, own, settle, early=True)
         elif own is None or own.checksum != row.checksum:
             if body is not None:
                 self._small.put(row.checksum, body)

@@ -27,7 +27,6 @@ from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.runtime import allocator
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import CachedFile, FileAdmission
-from hexhub.storage import open_referenced
 
 if TYPE_CHECKING:
     from hexhub.storage import Storage
@@ -151,7 +150,7 @@ class SignedFiles:
         return await self._reading.run(row.checksum, lambda: self._read_stored(row))
 
     async def _read_stored(self, row: CachedFile) -> bytes:
-        blob = await open_referenced(self._storage, row.checksum)
+        blob = await self._small.open(self._storage, row.checksum)
         return await blob.read()
 
     async def payload(self, row: CachedFile) -> bytes:

@@ -20,7 +20,7 @@ from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.runtime.single_flight import SingleFlight
-from hexhub.storage import Storage, open_referenced
+from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unpacked import archives
@@ -113,7 +113,7 @@ class PackCache:
                 # A small upstream file is cached in memory before it is written to storage.
                 archive = self._small.get(checksum)
                 if archive is None:
-                    archive = await (await open_referenced(self._storage, checksum)).read()
+                    archive = await (await self._small.open(self._storage, checksum)).read()
                 async with self._git_build if kind == "git" else unlimited:
                     return await loop.run_in_executor(
                         self._threads, self._unpack, kind, archive, path

@@ -18,7 +18,6 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import upstream_rows
 from hexhub.repositories.hosted import OFF_LOOP_RELEASES
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
-from hexhub.storage import open_referenced
 
 
 async def find(call: Call, name: str) -> tuple[Package, list[Release], KnownPackage]:
@@ -37,7 +36,7 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], KnownPack
         raise
     package = known.entry
     assert package is not None
-    document = await _document(call, mirror, name)
+    document = await _document(mirror, name)
     build = partial(_to_rows, name, package, document, call.now)
     large = len(package.releases) > OFF_LOOP_RELEASES
     found, releases = await asyncio.to_thread(build) if large else build()
@@ -78,22 +77,14 @@ async def cache_tarball(call: Call, release: Release) -> bytes:
         return (await mirror.tarball(release.package, release.version)).row.checksum
 
 
-async def _document(call: Call, mirror: Mirror, name: str) -> dict[str, Any]:
+async def _document(mirror: Mirror, name: str) -> dict[str, Any]:
     """Return the package from the upstream's API, or an empty dict on failure."""
     try:
         copy = await mirror.document(name, f"packages/{name}")
-        value = msgspec.json.decode(await _bytes(call, copy.row.checksum))
+        value = msgspec.json.decode(await mirror.verified.read(copy.row))
     except (HubError, msgspec.DecodeError, UnicodeDecodeError):
         return {}
     return value if isinstance(value, dict) else {}
-
-
-async def _bytes(call: Call, checksum: bytes) -> bytes:
-    """A cached file; a small one can be in memory before it is on the disk."""
-    known = call.hub.files.small_blobs.get(checksum)
-    if known is not None:
-        return known
-    return await (await open_referenced(call.hub.storage, checksum)).read()
 
 
 def _meta(document: dict[str, Any]) -> PackageMeta:
