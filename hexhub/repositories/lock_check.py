@@ -63,7 +63,7 @@ class RegistryFacts:
     package: RegistryPackage | None = None
     release: RegistryRelease | None = None
     own: bool = False
-    may_be_copy: bool = False
+    needs_comparison: bool = False
     """Whether the hosted release has yet to be compared with the upstream's namesake."""
     hidden: bool = False
     """Whether the package is hosted here, and the viewer may not see it."""
@@ -256,7 +256,7 @@ class LockCheck:
         # Each upstream has its own workers, so that one that hangs cannot delay the others.
         await asyncio.gather(
             *(self._load_remote(*each, found) for each in remote.items()),
-            *(self._load_original(each, found) for each in found if found[each].may_be_copy),
+            *(self._load_original(each, found) for each in found if found[each].needs_comparison),
         )
         return found
 
@@ -264,7 +264,10 @@ class LockCheck:
         self, locked: LockedRelease, found: dict[LockedRelease, RegistryFacts]
     ) -> None:
         """The upstream's advisories also apply to an identical release that is hosted here."""
-        facts, mirror = replace(found[locked], may_be_copy=False), self._upstreams.mirror(PUBLIC)
+        facts, mirror = (
+            replace(found[locked], needs_comparison=False),
+            self._upstreams.mirror(PUBLIC),
+        )
         assert mirror is not None
         assert facts.package is not None
         try:
@@ -325,8 +328,8 @@ class LockCheck:
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
             package = package or RegistryPackage(name, repository)
-            may_be_copy = has_namesake and release is not None
-            return RegistryFacts(package, release, True, may_be_copy, verdict=verdict)
+            needs_comparison = has_namesake and release is not None
+            return RegistryFacts(package, release, True, needs_comparison, verdict=verdict)
         if repository != PUBLIC:
             return RegistryFacts(own=True, verdict=verdict)
         return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None

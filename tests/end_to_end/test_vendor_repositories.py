@@ -39,14 +39,17 @@ def registries():
     return hexpm.build(), vendor
 
 
-def install(folder, project, client, url, key, vendor):
+def install(folder, project, client, url, fingerprint, key, vendor):
     """Follow the manual on a new machine. The lock file must stay as it is."""
     mix, lock = Mix(folder, hex_clients.require(client).environment), project / "mix.lock"
     before = lock.read_bytes()
     commands = [
         f"export HUB_KEY={key}",
         without_installation(render("profile-machine", Target(url, "acme"))),
-        render("mix-upstream", Target(url, "oban", vendor.fingerprint, read_key=key)),
+        render("mix-upstream", Target(url, "oban", fingerprint, read_key=key)),
+        "rm -rf deps",
+        "mix deps.get --check-locked",
+        f"mix hex.repo add oban {url}/upstreams/oban --fetch-public-key {vendor.fingerprint} --auth-key {key}",
         "rm -rf deps",
         "mix deps.get --check-locked",
     ]
@@ -90,14 +93,14 @@ def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_g
         )
         first.command(*globex, "--fingerprint", hexpm.fingerprint)
         stack.enter_context(balancers.in_front_of("haproxy", cluster.nodes, tmp_path / "lb", port))
-        install(tmp_path / "online", project, "current", hub, key, vendor)
+        install(tmp_path / "online", project, "current", hub, first.fingerprint(), key, vendor)
         assert hexpm.count("oban_pro") == hexpm.requests["/packages/billing"] == 0
 
         export = str(tmp_path / "mirror.tar")
         first.command("mirror", "add", "--lock", str(project / "mix.lock"))
         first.command("mirror", "export", export, "--upstream", "oban", "--upstream", "globex")
         origins.close()
-        install(tmp_path / "outage", project, "oldest", hub, key, vendor)
+        install(tmp_path / "outage", project, "oldest", hub, first.fingerprint(), key, vendor)
 
         (tmp_path / "inside").mkdir()
         inside = RunningNode(tmp_path / "inside", settings | {"OFFLINE": "true"})
@@ -106,5 +109,5 @@ def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_g
         inside.command(*oban, "--public-key", str(tmp_path / "oban.pem"))
         inside.command(*globex, "--public-key", str(tmp_path / "hexpm.pem"))
         inside.command("mirror", "import", export)
-        install(tmp_path / "gap", project, "current", inside.url, key, vendor)
+        install(tmp_path / "gap", project, "current", inside.url, inside.fingerprint(), key, vendor)
         assert not any("Traceback" in node.log_text() for node in (*cluster, inside))

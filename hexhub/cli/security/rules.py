@@ -66,7 +66,7 @@ def _add(options: Options, *, as_json: bool, reason: str | None, **values: objec
             click.echo(for_terminal(f"  {verb} {release}"), err=True)
         if value.get("matched") and not value.get("matched_all", True):
             click.echo("  and possibly more", err=True)
-        if value["kind"] == "allow":
+        if value["kind"] == "allow" and value.get("matched"):
             click.echo(
                 "  overrides later advisories too; --despite lifts only one kind of rule", err=True
             )

@@ -95,7 +95,7 @@ async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Mirr
     node = place.node
     await node("rules", "deny", "*", "--repository", "acme")
     of_acme = await node("rules", "explain", "acme/core", "1.0.0")
-    assert of_acme.out == "acme/core 1.0.0 refused by 'deny *': deny * matches\n"
+    assert of_acme.out == "acme/core 1.0.0 refused by 'deny *'\n"
     assert "passes" in (await node("rules", "explain", "pine", "1.0.0")).out
     await node("rules", "deny", "*")
     assert "refused" in (await node("rules", "explain", "hexpm/pine", "1.0.0")).out

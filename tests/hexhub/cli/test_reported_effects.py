@@ -17,10 +17,12 @@ from hexhub.domain.sso import group_roles
 from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
 from hexhub.mirror.cache import cache_index
+from hexhub.mirror.transparent_use import TransparentUse
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
+from tests.hexhub.hubs import AGENT
 from tests.hexhub.orphans import orphans
 from tests.support.advisories import record
 
@@ -244,10 +246,25 @@ async def test_doctor_lists_a_missed_namesake_until_it_has_a_rule(scene):
 async def test_a_vendor_block_names_the_clients_caches(scene):
     explain = "rules explain oban/oban_pro 1.0.0"
     assert (await scene.run(explain)).err == ""
+    await scene.mara.get("/repo/repos/oban/packages/oban_pro", User_Agent=AGENT)
+    assert (await value(scene, "rules deny oban/oban_pro"))["warnings"] == []
+    await scene.mara.get("/upstreams/oban/packages/oban_pro", User_Agent=AGENT)
     for line in ("rules deny oban/oban_pro", explain):
-        assert "install cached copies. Exclude the version" in (await scene.run(line)).err
+        assert "mix used /upstreams/oban" in (await scene.run(line)).err
     assert (await value(scene, "rules deny jason"))["warnings"] == []
     assert "its deny rules" in (await scene.run("upstream remove oban --dry-run")).out
+
+
+async def test_other_members_know_the_transparent_mirrors_clients_for_a_week(scene):
+    hub = scene.hub.hub
+    other = TransparentUse(hub.store, scene.hub.clock, "hexpm")
+    await scene.mara.get("/packages/jason", User_Agent=AGENT)
+    assert "mix used the transparent mirror" in (await scene.run("rules deny jason")).err
+    assert not other.is_recent
+    await hub.mirror.transparent_use.save()
+    assert other.is_recent
+    scene.hub.clock.advance(8 * 86400)
+    assert (await value(scene, "rules deny jason"))["warnings"] == []
 
 
 async def test_a_name_is_sent_upstream_only_if_its_verdict_depends_on_that(scene, monkeypatch):
@@ -392,10 +409,12 @@ async def test_an_advisory_for_the_wrong_repository_names_its_likely_target(scen
 
 async def test_an_allowlist_names_the_rules_that_it_overrides(scene):
     assert "overrides" not in (await scene.run("rules deny *")).err
-    assert "overrides every advisory" in (await scene.run("rules advisory high")).err
+    assert "overrides" not in (await scene.run("rules advisory high")).err
+    for line in ("rules allow jason", "rules advisory high"):
+        assert "overrides every advisory" in (await scene.run(line)).err
     options = Options(str(scene.node.data_dir), None, hub="")
     (finding,) = await asyncio.to_thread(lambda: list(check_rules(options)))
-    assert "'deny *' of hexpm overrides" in finding.message
+    assert "'allow jason' of hexpm overrides" in finding.message
 
 
 async def test_an_empty_version_does_not_remove_the_package(scene):

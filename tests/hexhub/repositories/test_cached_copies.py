@@ -121,6 +121,9 @@ async def test_an_allowlist_applies_during_an_outage(scene, monkeypatch, error, 
     assert entry.status == status
     if status == 200:
         assert not decode(entry).releases
+        assert "is blocked by the rule 'deny *'" in entry.headers["x-hex-message"]
+        await scene.run("rules allow jason --version 1.0.0")
+        entry = await scene.mara.get("/repo/packages/jason", User_Agent=AGENT)
         assert "cannot be looked up" in entry.headers["x-hex-message"]
     await scene.run("rules allow jason")
     assert await replaced(scene) == (False, False)

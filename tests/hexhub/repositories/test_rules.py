@@ -137,7 +137,7 @@ async def test_removing_a_rule_unblocks_the_package(pair: Pair) -> None:
 async def test_tarballs_require_revalidation_while_rules_exist(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     path = "/tarballs/pine-1.0.0.tar"
-    assert "max-age=604800" in (await pair.get(path)).headers["Cache-Control"]
+    assert "max-age=600" in (await pair.get(path)).headers["Cache-Control"]
     await rule(pair, "deny", "oak")
     assert "must-revalidate" in (await pair.get(path)).headers["Cache-Control"]
 

@@ -25,9 +25,9 @@ DENY = ("deny denied == 1.1.0", "deny all_denied", "deny absent_denied", "deny p
 AUTOMATIC = ("cooldown 7d", "advisory high", "retired", "license deny AGPL-*")
 PUBLISHED = (
     *("clean", "denied", "all_denied", "pattern_denied", "young", "vulnerable", "retired"),
-    *("agpl", "removed", "all_removed", "withheld"),
+    *("agpl", "removed", "all_removed", "withheld", "urgent"),
 )
-CASES = (*PUBLISHED, "absent", "absent_denied")
+CASES = (*PUBLISHED[:-1], "absent", "absent_denied")
 STATES = ("cached", "uncached", "cached, outage", "uncached, outage")
 
 PUBLIC = """
@@ -65,10 +65,14 @@ case             | cached       | uncached     | cached, outage | uncached, outa
 /repo vulnerable | listed 200   | listed 200   | listed 200     | 503 503
 /repo young      | omitted 403* | omitted 403* | omitted 403*   | 503* 403*
 /repo absent     | 404 404*     | 404 404*     | 503* 403*      | 503* 403*
+/repo retired    | omitted 403* | omitted 403* | omitted 403*   | 503 503
+/repo urgent     | listed 200   | listed 200   | listed 200     | 503 503
 / clean          | listed 403*  | listed 403*  | listed 403*    | 503 403*
 / vulnerable     | listed 200   | listed 200   | listed 200     | 503 503
 / young          | listed 403*  | listed 403*  | listed 403*    | 503 403*
 / absent         | 404 404*     | 404 404*     | 503 403*       | 503 403*
+/ retired        | listed 403*  | listed 403*  | listed 403*    | 503 503
+/ urgent         | listed 200   | listed 200   | listed 200     | 503 503
 """
 VENDOR = """
 case                           | cached        | uncached      | cached, outage | uncached, outage
@@ -147,7 +151,7 @@ async def start(world):
 def publish(upstream):
     for name in PUBLISHED:
         upstream.publish(name, "1.0.0")
-        age = timedelta(days=1 if name == "young" else 30)
+        age = timedelta(days=1 if name in ("young", "urgent") else 30)
         upstream.publish(name, VERSION, age=age, licenses=AGPL if name == "agpl" else ["MIT"])
     upstream.set_advisories("vulnerable", VERSION, Severity.HIGH)
     upstream.retire("retired", VERSION)
@@ -180,7 +184,9 @@ async def test_responses_for_public_packages(tmp_path, state):
         assert await observe(user, ("/repo", "/"), CASES) == column(PUBLIC, state)
 
         await add_rules(node, "deny *", "allow vulnerable", "allow young == 1.0.0")
-        cases = ("clean", "vulnerable", "young", "absent")
+        await add_rules(node, "allow-despite-deny retired", "allow-despite-cooldown clean")
+        await add_rules(node, "allow-despite-deny urgent", "allow-despite-cooldown urgent")
+        cases = ("clean", "vulnerable", "young", "absent", "retired", "urgent")
         assert await observe(user, ("/repo", "/"), cases) == column(ALLOWLIST, state)
 
 

@@ -450,7 +450,7 @@ async def test_only_immutable_public_tarballs_have_a_long_cache_lifetime(
         assert "must-revalidate" in age(await hub.nobody.get(file))
     assert "must-revalidate" in age(await hub.nobody.get("/tarballs/acorn-1.0.0.tar"))
     hub.clock.ahead += timedelta(days=2)
-    assert age(await hub.nobody.get("/tarballs/acorn-1.0.0.tar")) == "public, max-age=604800"
+    assert age(await hub.nobody.get("/tarballs/acorn-1.0.0.tar")) == "public, max-age=600"
     private = await callers["mara"].get("/repos/forest/tarballs/oak-1.0.0.tar")
     assert "must-revalidate" in age(private)
     hub.clock.ahead -= timedelta(days=2)

@@ -33,6 +33,8 @@ async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     match, targets = await _check(hub, rule, found, ()), _governed(found)
     warn_of_client_caches(hub, match, rule)
     _warn_of_broad_grant(hub, match, rule)
+    if rule.kind == "allow" and not _decides_all(rule):
+        _warn_of_allowlist(hub, match, rule, ())
     if len(targets) > PACKAGES_MAX and precedence.is_general(rule):
         return match, False  # the alphabetically first packages say nothing about a general rule
     overridden: list[str] = []
@@ -93,8 +95,6 @@ def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None
 
 def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rule]) -> None:
     """Warn if plain `allow` rules admit the packages, so that no automatic rule has an effect."""
-    if rule.kind in NAMED and not _decides_all(rule):
-        return
     stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
     rules = [each for each in (*stored, *planned) if each.repository == rule.repository]
     kinds = {each.kind for each in rules}
@@ -168,7 +168,8 @@ def _needs_own_rule(hub: Hub, rule: Rule, namesake: Target, planned: Sequence[Ru
 async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule]) -> Match:
     await asyncio.sleep(0)
     match, targets = Match(), _governed(found)
-    _warn_of_allowlist(hub, match, rule, planned)
+    if rule.kind not in NAMED or _decides_all(rule):  # once for a file, not for each grant
+        _warn_of_allowlist(hub, match, rule, planned)
     if precedence.is_general(rule):
         return match
     if not found.matched:

@@ -35,6 +35,7 @@ async def test_a_full_storage_does_not_stop_downloads(world, monkeypatch):
             assert (await node.hub.nobody.get(path)).body == world.upstream.files[path]
             await settle(node)
         assert (await node.hub.nobody.get(PATH, Range="bytes=5-9")).body == BODY[5:10]
+        await settle(node)
         assert world.upstream.requests[PATH] == 1
         assert (list(node.hub.hub.mirror.index.all()), storage.damaged) == ([], 0)
         assert (await node("mirror", "add", "large")).code == 1

@@ -223,6 +223,10 @@ async def test_a_rule_keeps_what_was_typed_and_blocks_everything_only_when_confi
     assert rules() == ["deny **"]
     await root.send("/admin/rules", "/admin/rules/remove")
     assert rules() == []
+    await root.send("/admin/rules", new, kind="allow-despite-cooldown", pattern="a", reason="<Fix>")
+    assert rules() == ["allow-despite-cooldown a"]
+    assert "&lt;Fix&gt;" in (await root.get("/admin/rules")).text
+    await root.send("/admin/rules", "/admin/rules/remove")
     rejected = await root.send("/admin/rules", new, kind="licence", licence="APGL-*")
     assert (rejected.status, "There is no SPDX license" in rejected.text) == (422, True)
     await root.send("/admin/rules", new, kind="licence", licence="AGPL-*")

@@ -166,11 +166,16 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair)
     await pair.hub.hub.mirror.index.wait_until_stored("tarballs/acorn-2.0.0.tar")
     await pair.hub.hub.mirror.index.flush()
     pair.hub.clock.advance(cached_lists.TTL_S)
-    rule = await add_rule(pair.hub, "deny acorn > 1.0.0")
+    rule = await add_rule(pair.hub, "deny acorn > 1.0.0 # <b>Leak")
     for path in ("/", "/packages", "/packages?search=acorn"):
         assert re.search(r"acorn 2\.0\.0 (from \S+ )?blocked", text(await browser.get(path))), path
     page = await browser.get("/packages/acorn")
-    assert "2.0.0 cannot be installed. The rule deny acorn > 1.0.0 blocks it." in text(page)
+    assert "2.0.0 cannot be installed. The rule deny acorn > 1.0.0 blocks it (<b>Leak)." in text(
+        page
+    )
+    assert snippets(page)["mix.exs"] == '{:acorn, "~> 1.0"}'
+    pair.hub.hub.mirror.transparent_use.record()
+    page = await browser.get("/packages/acorn")
     assert snippets(page)["mix.exs"] == '{:acorn, "~> 1.0 and < 1.1.0"}'
     assert snippets(page)["gleam.toml"] == 'acorn = ">= 1.0.0 and < 1.1.0"'
     # The mirror refuses these tarballs, so no page requests them or links to their files.
@@ -205,6 +210,7 @@ async def test_the_bound_is_the_lowest_blocked_compatible_version(pair):
     for version in (*expected, *blocked):
         await pair.publish("acorn", version)
     await add_rule(pair.hub, f"deny acorn {' or '.join(blocked)}")
+    pair.hub.hub.mirror.transparent_use.record()
     for version, requirement in expected.items():
         page = await Browser(pair.hub).get(f"/packages/acorn/{version}?show=dependencies")
         assert snippets(page)["mix.exs"] == f'{{:acorn, "{requirement}"}}'

@@ -1,0 +1,26 @@
+"""Rules of this release while one member still runs the previous one."""
+
+from tests.support.members import start
+from tests.support.polling import until
+from tests.upgrade import releases
+from tests.upgrade.rolling import upgrade, wait_for_migration
+
+
+def test_no_older_member_reads_a_narrow_grant(tmp_path):
+    members = start(tmp_path, 2, root=releases.check_out(releases.V0_7_0), CLUSTER_EXPECT="2")
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        upgrade(new, members)
+        narrow = ("rules", "allow", "jason", "--despite", "cooldown")
+        assert "every cluster member runs HexHub 0.8.0" in new.try_command(*narrow).text
+        new.command("rules", "deny", "evil", "--reason", "Malware")
+        until(lambda: "refused" in old.command("rules", "explain", "evil", "1.0.0"), "the block")
+
+        upgrade(old, members)
+        wait_for_migration(members)
+        old.command(*narrow)
+        rules = {each["id"]: each["reason"] for each in old.operator("GET", "/rules")}
+        assert rules == {"allow-despite-cooldown jason": None, "deny evil": "Malware"}
+    finally:
+        members.stop()
