@@ -11,7 +11,7 @@ a stale leader causes a conflict. This module runs on the tick thread and uses n
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import takewhile
 from typing import Final, Protocol
 
@@ -60,6 +60,8 @@ class Divergence:
         self.matching: set[str] = set()
         self.conflicts: dict[str, bool] = {}
         """The members with another history, and whether each one leads a majority."""
+        self._rejected_epochs: dict[str, bytes] = {}
+        """For each member, its latest epoch as a leader whose log lacks an applied entry."""
 
     def reset(self, member: str) -> None:
         """Discard the result for a closed connection. The member may return with other data."""
@@ -79,7 +81,7 @@ class Divergence:
         """Compare the history in a message. Returns whether it may be processed."""
         kind = message["type"]
         if kind not in COMPARISON:
-            return member in self.matching and not self._lacks_applied_entries(message)
+            return member in self.matching and not self._lacks_applied_entries(member, message)
         known = member in self.conflicts
         if known or kind == "diverged" or self._conflicts_with(message.get("position")):
             if not known:
@@ -121,15 +123,30 @@ class Divergence:
         own_term = raft.leading and position.term == raft.term
         return own_term and position.applied > raft.journal.last_index
 
-    def _lacks_applied_entries(self, message: Message) -> bool:
+    def _lacks_applied_entries(self, member: str, message: Message) -> bool:
         """Whether a leader's epoch or entries differ from an entry that is applied here.
 
         The last comparison preceded that conflict. The leader must not commit it with our help.
+        Its log cannot change within the epoch, and its heartbeats would prevent an election.
         """
         raft = self._raft
         if (epoch := message.get("epoch")) is None or message["term"] < raft.term:
             return False
         if epoch[0] <= raft.applied:
             return bool(epoch[1] != raft.history.newest_id)
-        applied = takewhile(lambda entry: entry[1] <= raft.applied, message.get("entries") or ())
-        return any(raft.journal.term_at(index) not in (None, term) for _, index, term in applied)
+        if self._rejected_epochs.get(member) == epoch[1]:
+            return True
+        applied = takewhile(lambda entry: entry[0] <= raft.applied, _indexes_and_terms(message))
+        if all(raft.journal.term_at(index) in (None, term) for index, term in applied):
+            return False
+        log.error("ignoring the leader %s: its log contradicts an applied entry", name_of(member))
+        self._rejected_epochs[member] = epoch[1]
+        return True
+
+
+def _indexes_and_terms(message: Message) -> Iterator[tuple[int, int]]:
+    """The part of the leader's log that an `append_entries` message reveals."""
+    if message.get("prevLogIdx") is not None:
+        yield message["prevLogIdx"], message["prevLogTerm"]
+    for _, index, term in message.get("entries") or ():
+        yield index, term

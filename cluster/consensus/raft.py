@@ -749,6 +749,8 @@ class Raft:
                 self._wake()
             if self.snapshots.recipients & self.others:
                 self._core.send_more()
+        if self.snapshots.moving:
+            self.snapshots.drop_abandoned(self._clock())
         if (leader := self.leader) is not None:
             if self.snapshots.must_reconnect(self._clock()):
                 self.carrier.drop(leader)

@@ -116,6 +116,7 @@ class _IncomingTransfer:
     busy: bool = False
     complete: bool = False
     aborted: bool = False
+    idle_since: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -378,6 +379,19 @@ class Snapshots:
         index, error = self._failure
         return error if self._state.applied[0] < index else ""
 
+    def drop_abandoned(self, now: float) -> None:
+        """Drop a transfer whose chunks have stopped arriving, because it blocks compaction.
+
+        After a rollback, the log may never reach the index that would make it obsolete.
+        """
+        if (receiving := self._receiving) is None:
+            return
+        if receiving.busy or receiving.idle_since is None:
+            receiving.idle_since = now
+        elif now - receiving.idle_since > STALLED_TRANSFER_SECONDS:
+            log.warning("discarding the incomplete snapshot at %d", receiving.meta.index)
+            self._abort_receiving()
+
     def must_reconnect(self, now: float) -> bool:
         """Whether to close the connection to the leader, so that it restarts a failed transfer.
 
@@ -417,6 +431,7 @@ class Snapshots:
         if (piece.transfer, piece.number) != (receiving.id, receiving.number + 1):
             return False  # of another transfer, or a piece is missing: the sender starts again
         receiving.number += 1
+        receiving.idle_since = None
         with self._lock:
             if receiving.aborted:
                 self._receiving = None

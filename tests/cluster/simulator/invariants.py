@@ -34,9 +34,17 @@ class Invariants:
 
     def __init__(self, world: World) -> None:
         self.world = world
+        self._proposal_count = 0
+        self._history = 0
+        # by member and term
+        self._pongs: dict[tuple[str, int], dict[str, float]] = defaultdict(dict)
+        self.begin_history()
+
+    def begin_history(self, leader: Raft | None = None) -> None:
+        """Check everything from now on. After a rollback, all members must follow `leader`."""
+        self._history += 1
         self.single_history = True
-        """False after a rollback, which legitimately reuses terms and loses writes."""
-        self.leaders: dict[int, str] = {}
+        self.leaders: dict[int, str] = {leader.term: leader.member} if leader else {}
         self.acknowledged: set[bytes] = set()
         self._proposals: list[bytes] = []
         self._entries: dict[int, bytes] = {}
@@ -44,10 +52,16 @@ class Invariants:
         """The proposal ID of each entry that certainly failed."""
         self._effects: dict[bytes, int] = {}
         self._newest_write = self._newest_revocation = 0
-        # by member and term
         self._votes: dict[tuple[str, int], set[str]] = defaultdict(set)
-        self._pongs: dict[tuple[str, int], dict[str, float]] = defaultdict(dict)
         self._stored: dict[tuple[str, int], int] = defaultdict(int)
+
+    def end_history(self) -> None:
+        """Suspend most checks: a rollback legitimately reuses terms and loses writes."""
+        self.single_history = False
+        self.acknowledged.clear()
+
+    def _is_current(self, history: int) -> bool:
+        return self.single_history and history == self._history
 
     # Members
 
@@ -145,18 +159,19 @@ class Invariants:
 
     def write(self, raft: Raft, *, revokes: bool = False, retries: bool = False) -> bytes:
         """Propose a new write, or repeat a recent one. Returns its ID."""
-        chance = self.world.chance
+        chance, history = self.world.chance, self._history
         if retries and self._proposals:
             id = chance.choice(self._proposals[-20:])
         else:
-            id = len(self._proposals).to_bytes(16, "big")
+            id = self._proposal_count.to_bytes(16, "big")
+            self._proposal_count += 1
             self._proposals.append(id)
         row = log_entries.Write(b"row" + id, chance.randbytes(chance.randrange(8, 200)))
         proposal = log_entries.Proposal(id, log_entries.Commit((), (), (row,)))
         entry = log_entries.join([log_entries.encode(proposal)])
 
         def on_outcome(done: Applied | None, certain: bool) -> None:
-            if not self.single_history:
+            if not self._is_current(history):
                 return
             if certain:
                 self.rejected[entry] = id
@@ -166,13 +181,13 @@ class Invariants:
             self.world.counts["acknowledged"] += 1
             self._newest_write = max(self._newest_write, self._effects[id])
             if revokes:
-                raft.settle(done.index, self._on_revoked)
+                raft.settle(done.index, lambda index: self._on_revoked(history, index))
 
         raft.propose(entry, on_outcome)
         return id
 
-    def _on_revoked(self, index: int | None) -> None:
-        if index is None or not self.single_history:
+    def _on_revoked(self, history: int, index: int | None) -> None:
+        if index is None or not self._is_current(history):
             return
         self.world.counts["settled"] += 1
         self._newest_revocation = max(index, self._newest_revocation)
@@ -181,10 +196,10 @@ class Invariants:
 
     def read(self, raft: Raft) -> None:
         """A read includes every write that was acknowledged before it began."""
-        before = self._newest_write
+        before, history = self._newest_write, self._history
 
         def on_index(index: int | None) -> None:
-            if index is None or not self.single_history:
+            if index is None or not self._is_current(history):
                 return
             self.world.counts["read"] += 1
             if index < before or raft.applied < index:

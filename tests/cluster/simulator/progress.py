@@ -42,14 +42,18 @@ def require_commit(world: World, seconds: float = COMMIT_SECONDS) -> None:
     world.run_until(has_committed, seconds, "no commit by a connected majority")
 
 
-def require_convergence(world: World, seconds: float = CONVERGENCE_SECONDS) -> None:
+def require_convergence(
+    world: World, seconds: float = CONVERGENCE_SECONDS, *, cleanup_delay: float = 0
+) -> None:
     """With every member running, all hold a lease, the same rows and only one snapshot file."""
     world.stop_faults()
     world.run_until(lambda: _has_converged(world), seconds, "no convergence")
     members = world.leader().members
     world.invariants.check_rows(members)
     running = [world.running[member] for member in members]
-    world.run_until(lambda: all(map(_is_tidy, running)), seconds, "unused snapshot files remain")
+    world.run_until(
+        lambda: all(map(_is_tidy, running)), seconds + cleanup_delay, "unused snapshot files remain"
+    )
 
 
 def _choose_minority(world: World) -> list[str]:

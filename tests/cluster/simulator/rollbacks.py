@@ -8,6 +8,7 @@ import shutil
 import sys
 
 from cluster.configuration import ADD_REPLICA, MemberChange
+from cluster.consensus import snapshots
 from cluster.consensus.journal import Journal
 from cluster.maintenance import recovery
 from tests.cluster.simulator import progress
@@ -18,7 +19,7 @@ REPLICA = "9/replica"
 
 
 class RollbackWorld(World):
-    """One or three voters and a replica. The rollback ends the invariants about a single history."""
+    """One or three voters and a replica. Most invariants pause from the rollback to convergence."""
 
     SIZES = (1, 3, 3)
 
@@ -29,18 +30,32 @@ class RollbackWorld(World):
     def play(self):
         self.add_replica()
         self.run_steps(300)
-        saved = {}
-        for member in self.first[: 2 if self.seed % 3 == 1 else 3]:
-            self.crash(member)
-            saved[member] = self.copy_disk(self.disks[member])
-            self.start(member)
+        saved = self.save_disks(self.first[: 2 if self.seed % 3 == 1 else 3])
         self.run_steps(600)
         progress.require_commit_without_minority(self)
         self.roll_back(saved)
         if self.seed % 2:
             self.continue_without(self.disks.keys() - saved)
         self.run_steps(1100)
+        self.require_recovery()
+        self.run_steps(300)
+        progress.require_commit_without_minority(self)
         progress.require_convergence(self)
+
+    def require_recovery(self):
+        """Require one history that accepts writes, and check all invariants again."""
+        # Only the receiver's timeout ends the transfer of a snapshot from the lost history.
+        progress.require_convergence(self, cleanup_delay=snapshots.STALLED_TRANSFER_SECONDS)
+        self.invariants.begin_history(self.leader())
+        progress.require_commit(self)
+
+    def save_disks(self, members):
+        saved = {}
+        for member in members:
+            self.crash(member)
+            saved[member] = self.copy_disk(self.disks[member])
+            self.start(member)
+        return saved
 
     def add_replica(self):
         self.create(REPLICA)
@@ -62,8 +77,7 @@ class RollbackWorld(World):
                 self.step()
 
     def roll_back(self, saved):
-        self.invariants.single_history = False
-        self.invariants.acknowledged.clear()
+        self.invariants.end_history()
         for member in saved:
             self.crash(member)
         self.disks |= saved

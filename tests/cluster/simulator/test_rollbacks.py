@@ -7,8 +7,10 @@ import pytest
 
 from cluster.consensus.divergence import Divergence
 from tests.cluster.simulator.invariants import Broken
+from tests.cluster.simulator.parameters import Parameters
+from tests.cluster.simulator.progress import require_convergence
 from tests.cluster.simulator.rollbacks import RollbackWorld
-from tests.cluster.simulator.world import run
+from tests.cluster.simulator.world import run, simulate
 
 
 def run_seeds(first, count):
@@ -37,6 +39,18 @@ def test_entries_that_contradict_an_applied_one_are_ignored(term, accepted):
     entries = [(b"", 22, term), (b"", 23, 2), (b"", 24, 5)]
     message = {"type": "append_entries", "term": 5, "epoch": (24, b"id"), "entries": entries}
     assert divergence.incoming("leader", message) is accepted
+
+
+def test_a_write_that_is_lost_after_the_histories_converged_is_detected():
+    with simulate(Parameters(), kind=RollbackWorld) as world:
+        world.roll_back(world.save_disks(world.first))
+        world.require_recovery()
+        require_convergence(world)
+        [written] = world.invariants.acknowledged
+        for disk in world.disks.values():
+            del disk.state.rows()[b"row" + written]
+        with pytest.raises(Broken, match="acknowledged writes are lost"):
+            require_convergence(world)
 
 
 @pytest.mark.release

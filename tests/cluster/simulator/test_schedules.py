@@ -13,6 +13,7 @@ from cluster.consensus import messages, snapshots
 from tests.cluster.simulator.disk import MemoryGeneration, MemoryLog, MemoryState
 from tests.cluster.simulator.parameters import Parameters
 from tests.cluster.simulator.progress import require_commit, require_convergence
+from tests.cluster.simulator.rollbacks import REPLICA, RollbackWorld
 from tests.cluster.simulator.world import CLOCK_STEP, ROUND_SECONDS, simulate
 
 SMALL_CHUNKS = {"snapshots.PIECE_BYTES": 256, "snapshots.WINDOW": 2}
@@ -431,3 +432,60 @@ def test_an_isolated_member_is_reported_as_stale_and_fails_reads(world, ids):
     assert isolated.staleness > 1
     assert isolated.had_lease_within(60)
     assert list(world.leader().stale_members(world.leader().applied, 60)) == [name_of(follower)]
+
+
+# Rollbacks
+
+
+def elect(world, member, *, terms=1):
+    """Let a member win an election, without delivering its first entry."""
+    raft = world.running[member]
+
+    def exchange_messages():
+        for other in sorted(raft.others):
+            world.network.deliver(member, other)
+        for other in sorted(raft.others):
+            world.network.deliver(other, member)
+
+    exchange_messages()  # compares the histories
+    with mock.patch.object(raft, "may_campaign", return_value=True):
+        for _ in range(terms):
+            raft._core.start_election()
+            world.tick(member)
+    exchange_messages()
+    assert raft.leading
+
+
+def test_a_leader_whose_uncommitted_entry_contradicts_an_applied_one_is_replaced(caplog):
+    with simulate(Parameters(), kind=RollbackWorld) as world:
+        require_convergence(world)
+        survivor = min(world.leader().others)
+        saved = world.save_disks(sorted(world.running[survivor].others))
+        elect(world, survivor, terms=5)
+        world.network.isolate(survivor)
+        world.roll_back(saved)
+        wait(world, 3)
+        assert world.leader().applied == world.running[survivor].journal.last_index
+        world.network.repair()
+        elect(world, survivor)
+        world.require_recovery()
+        assert "contradicts an applied entry" in caplog.text
+
+
+def test_the_transfer_of_a_snapshot_from_a_lost_history_is_dropped():
+    with simulate(Parameters(voters=1, constants=SMALL_CHUNKS), kind=RollbackWorld) as world:
+        world.add_replica()
+        [voter] = world.first
+        world.crash(REPLICA)
+        saved = world.save_disks([voter])
+        wait(world, 0.2)
+        write(world, voter, 20)
+        take_snapshots(world, voter)
+        world.start(REPLICA)
+        wait_for_transfer(world, REPLICA)
+        world.roll_back(saved)
+        replica, results = world.running[REPLICA], []
+        replica.compact(results.append)
+        world.run_until(lambda: results, snapshots.STALLED_TRANSFER_SECONDS + 2, "no compaction")
+        assert results == [True]
+        world.require_recovery()
