@@ -83,7 +83,9 @@ class FileSum(msgspec.Struct, frozen=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """The checksums of all other members. `missing` lists unreadable objects in hex."""
+    """The checksums of all other members, and of the unreadable objects in hex."""
 
     members: dict[str, FileSum]
     missing: tuple[str, ...] = ()
+    omitted: tuple[str, ...] = ()
+    """Cached mirror files, without which a backup is still complete."""

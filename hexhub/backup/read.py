@@ -34,9 +34,10 @@ from hexhub.backup import (
     table_check,
 )
 from hexhub.domain.core import settings
+from hexhub.domain.core.objects import hosted_checksums
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed, signing_key
-from hexhub.schema import schema
+from hexhub.schema import empty_node, schema
 
 CHUNK = 1 << 20
 S = TypeVar("S", Header, Manifest)
@@ -48,23 +49,43 @@ class NewerBackup(InvalidBackup):
 
 @dataclass(frozen=True)
 class Summary:
-    """The verified content of a backup in any format. `missing` lists absent objects in hex."""
+    """The verified content of a backup in any format. Objects are listed in hex."""
 
     header: Header
     files: int
     objects: int
     size: int
     missing: tuple[str, ...]
+    """The absent objects that make the backup incomplete."""
+    omitted: tuple[str, ...] = ()
+    """The absent files of the mirror's cache."""
+    unreadable: tuple[str, ...] = ()
+    """Those of `missing` that were found while the backup was read."""
+
+    def classify(self, view: View) -> Summary:
+        """Move the unreadable objects that the backup's tables do not host to `omitted`."""
+        hosted = hosted_checksums(view) if self.unreadable else set()
+        cached = {each for each in self.unreadable if bytes.fromhex(each) not in hosted}
+        return replace(
+            self,
+            missing=tuple(each for each in self.missing if each not in cached),
+            omitted=tuple(sorted(cached.union(self.omitted))),
+            unreadable=tuple(each for each in self.unreadable if each not in cached),
+        )
 
 
 @dataclass(frozen=True)
 class VerifiedBackup:
-    """A complete backup; `size` is the sum of its members in bytes."""
+    """An archive that matches its manifest."""
 
-    header: Header
+    summary: Summary
     manifest: Manifest
     locked: bytes | None
-    size: int
+
+    @property
+    def header(self) -> Header:
+        """The backup's metadata."""
+        return self.summary.header
 
     @property
     def tables_checked(self) -> bool:
@@ -73,14 +94,8 @@ class VerifiedBackup:
 
     @property
     def objects(self) -> int:
-        """The number of storage objects in the backup."""
-        return sum(name.startswith(OBJECTS) for name in self.manifest.members)
-
-    @property
-    def summary(self) -> Summary:
-        """The result without the archive's details."""
-        files, missing = len(self.manifest.members), self.manifest.missing
-        return Summary(self.header, files, self.objects, self.size, missing)
+        """The number of intact storage objects in the backup."""
+        return self.summary.objects
 
 
 def verify(
@@ -108,8 +123,11 @@ def verify(
         backup = walk(path, take)
         if write_error is not None:
             raise write_error
-        has_releases = table_check.check_tables(folder, backup.header, inspect)
-    return replace(backup, header=msgspec.structs.replace(backup.header, empty=not has_releases))
+        with table_check.open_tables(folder, backup.header) as view:
+            if inspect is not None:
+                inspect(view)
+            header = msgspec.structs.replace(backup.header, empty=not empty_node.has_releases(view))
+            return replace(backup, summary=replace(backup.summary.classify(view), header=header))
 
 
 def verify_download(path: Path) -> VerifiedBackup:
@@ -132,7 +150,8 @@ def walk(
     """Stream a backup's table and object files to `take`, and return the verified backup.
 
     The data passed to `take` is valid only once this returns, because the manifest comes last.
-    Objects are also checked against their names. Raises InvalidBackup.
+    An object that does not match its name is listed as unreadable: releases before 0.8.0 could
+    archive a corrupt one. Raises InvalidBackup.
     """
     seen: dict[str, FileSum] = {}
     header: Header | None = None
@@ -161,11 +180,6 @@ def walk(
             else:
                 take(info.name, iter(pieces))
             seen[info.name] = pieces.member()
-            if (
-                info.name.startswith(OBJECTS)
-                and info.name[len(OBJECTS) :] != seen[info.name].sha256
-            ):
-                raise InvalidBackup(f"{path}: {info.name} does not match its checksum")
     if header is None or manifest is None:
         raise InvalidBackup(f"{path} is truncated: it has no manifest")
     if manifest.members != seen:
@@ -177,7 +191,22 @@ def walk(
         raise InvalidBackup(
             f"{path} was changed or is damaged: {', '.join(sorted(mismatched)[:5])}"
         )
-    return VerifiedBackup(header, manifest, secret, sum(member.size for member in seen.values()))
+    return VerifiedBackup(_summarize(header, manifest), manifest, secret)
+
+
+def _summarize(header: Header, manifest: Manifest) -> Summary:
+    members = manifest.members
+    names = [name.removeprefix(OBJECTS) for name in members if name.startswith(OBJECTS)]
+    corrupt = tuple(name for name in names if members[OBJECTS + name].sha256 != name)
+    return Summary(
+        header,
+        files=len(members),
+        objects=len(names) - len(corrupt),
+        size=sum(each.size for each in members.values()),
+        missing=(*manifest.missing, *corrupt),
+        omitted=manifest.omitted,
+        unreadable=corrupt,
+    )
 
 
 def read_header(path: Path) -> tuple[Header, bytes | None]:

@@ -15,7 +15,6 @@ from hexhub.backup import scratch
 from hexhub.domain.core import objects
 from hexhub.errors import HubError
 from hexhub.runtime.task_runner import describe, for_each
-from hexhub.schema import ExpiredRelease, Release, StagedRelease
 
 CONCURRENCY = 16
 FindMissing = Callable[[list[bytes]], Awaitable[list[bytes]]]
@@ -49,7 +48,7 @@ class References:
     def collect(self, view: View) -> None:
         """Read the references from the backup's tables. Raises OSError."""
         for table in objects.REFERENCING_TABLES:
-            is_hosted = table in (Release, StagedRelease, ExpiredRelease)
+            is_hosted = objects.is_hosted(table)
             for row in view.scan(table):
                 for checksum in objects.checksums_of(row):
                     reference = Reference(checksum, objects.describe(row, checksum), is_hosted)

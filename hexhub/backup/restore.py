@@ -147,7 +147,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     await asyncio.to_thread(
         restore_tables, staging_dir / CLUSTER, staging_dir / TABLES.rstrip("/"), name=target.node
     )
-    cluster = await _verify_and_rekey(staging_dir / CLUSTER, target, header, old)
+    cluster, checked = await _verify_and_rekey(staging_dir / CLUSTER, target, checked, old)
     copied_tables.mark(staging_dir / CLUSTER)
     if claims and not await ownership.list_claims(backend):
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
@@ -180,9 +180,8 @@ async def _unpack(
             progress(_write(staging_dir / name, pieces).size)
             return
         spooled = _write(staging_dir / "object", pieces)
-        if spooled.checksum.hex() != name.removeprefix(OBJECTS):
-            raise InvalidBackup(f"{path}: {name} does not match its checksum")
-        asyncio.run_coroutine_threadsafe(store_object(storage, spooled), loop).result()
+        if spooled.checksum.hex() == name.removeprefix(OBJECTS):  # `walk` lists the others
+            asyncio.run_coroutine_threadsafe(store_object(storage, spooled), loop).result()
         progress(spooled.size)
 
     return await asyncio.to_thread(read.walk, path, take)
@@ -198,19 +197,22 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> str:
+async def _verify_and_rekey(
+    folder: Path, target: Target, checked: read.Summary, old: bytes
+) -> tuple[str, read.Summary]:
     """Check the restored tables against the header, and re-encrypt them if the secret differs.
 
-    Returns the new cluster ID.
+    Returns the new cluster ID, and the summary with its unreadable objects classified.
     """
     node = await Node.open(
         NodeSettings(name=target.node, directory=folder, version=__version__), schema
     )
     try:
         with node.store.view() as view:
-            table_check.check_signing_key(view, header)
+            table_check.check_signing_key(view, checked.header)
+            checked = checked.classify(view)
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
-        return node.status().cluster
+        return node.status().cluster, checked
     finally:
         await node.close()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -12,22 +12,16 @@ from cluster.offline import open_snapshot
 from hexhub.backup import Header, InvalidBackup, scratch
 from hexhub.domain.core import settings
 from hexhub.errors import Unavailable
-from hexhub.schema import Release, schema
+from hexhub.schema import schema
 
 
-def check_tables(
-    folder: Path, header: Header, inspect: Callable[[View], None] | None = None
-) -> bool:
-    """Verify and consume an unpacked snapshot; return whether it has releases.
-
-    `inspect` can read the verified tables. Raises InvalidBackup.
-    """
+@contextmanager
+def open_tables(folder: Path, header: Header) -> Iterator[View]:
+    """Verify and consume an unpacked snapshot, and yield its tables. Raises InvalidBackup."""
     try:
         with closing(open_snapshot(folder, schema)) as state, View(state.read, schema) as view:
             check_signing_key(view, header)
-            if inspect is not None:
-                inspect(view)
-            return view.count(Release) > 0
+            yield view
     except (Damaged, SchemaTooNew) as error:
         problem = str(error).replace(f"{folder}{os.sep}", "")
         raise InvalidBackup(f"the tables of this backup cannot be restored: {problem}") from None

@@ -15,6 +15,7 @@ from datetime import datetime
 from pathlib import Path
 
 import msgspec
+import structlog
 
 from cluster import Node, Status, View
 from hexhub import __version__
@@ -42,12 +43,14 @@ from hexhub.formats.crypto import signing_key
 from hexhub.health import membership
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import AppliedFile, Rule, empty_node, schema
-from hexhub.storage import Storage, ledger
+from hexhub.storage import Blob, Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
-from hexhub.storage.replica_cache import bulk_reads
+from hexhub.storage.spool import one_chunk
+from hexhub.storage.verified_copy import read_verified
 
 CHUNK = 1 << 20
+IN_MEMORY_MAX = 2 << 20
 DISCARD_WAIT_S = 5.0
 GZIP = 31
 """zlib's setting for a gzip stream."""
@@ -98,17 +101,22 @@ async def stream(
 ) -> AsyncIterator[bytes]:
     """Stream a backup. Without a passphrase, the root secret is omitted.
 
-    Raises ClusterError when no snapshot could be taken. An object that cannot be read is listed in
-    the manifest as missing and reported to `on_missing`, and the backup continues.
+    Raises ClusterError when no snapshot could be taken. The manifest lists the objects without an
+    intact copy, and `on_missing` receives those that make the backup incomplete.
     """
     source.require_member()  # before the snapshot, which a suspended node may be unable to take
     writer = _Writer()
-    missing: list[str] = []
-    for checksum in await _find_detached_objects(source) if tables_only else ():
-        missing.append(checksum.hex())
-        on_missing(checksum)
+    lost = await _find_detached_objects(source) if tables_only else []
+    wanted: set[bytes] = set()
+    hosted: set[bytes] = set()
+
+    def collect_references(view: View) -> None:
+        if not tables_only:
+            wanted.update(objects.referenced_checksums(view))
+            hosted.update(objects.hosted_checksums(view))
+
     with ExitStack() as opened:
-        wanted = set() if tables_only else await _referenced_objects(source)
+        await table_scans.read_in_thread(source.node.store, collect_references)
         while True:
             with source.node.store.view() as view:
                 keys = _encrypted_keys(view)
@@ -120,8 +128,7 @@ async def stream(
                 break
         # opened before anything is awaited, since the next snapshot replaces this one
         files = [(path, opened.enter_context(path.open("rb"))) for path in _tables(folder)]
-        if not tables_only:
-            wanted |= await _referenced_objects(source)
+        await table_scans.read_in_thread(source.node.store, collect_references)
         yield await writer.small(HEADER, msgspec.json.encode(header))
         if sealed := await encrypt_root_secret(source, passphrase):
             yield await writer.small(SECRET, sealed)
@@ -132,18 +139,56 @@ async def stream(
     yield writer.change_level(OBJECTS_LEVEL)
     for checksum in sorted(wanted):
         try:
-            with bulk_reads():
-                blob = await source.storage.open(checksum)
+            size, chunks = await read_verified(source.storage, checksum, _read_ahead)
         except HubError:
-            missing.append(checksum.hex())
-            on_missing(checksum)
+            lost.append(checksum)
             continue
-        chunks = blob.chunks(0, blob.size)
-        async for piece in writer.member(OBJECTS + checksum.hex(), blob.size, chunks):
+        async for piece in writer.member(OBJECTS + checksum.hex(), size, chunks):
             yield piece
-    manifest = Manifest(members=writer.members, missing=tuple(missing))
+    # An offline mirror whose storage is detached has lost more than a cache.
+    is_detached = bool(lost) and (tables_only or await _is_detached(source))
+    omitted = set() if is_detached else set(lost) - hosted
+    missing = [each for each in lost if each not in omitted]
+    for checksum in missing:
+        on_missing(checksum)
+    log_omitted(len(omitted))
+    manifest = Manifest(
+        members=writer.members,
+        missing=tuple(each.hex() for each in missing),
+        omitted=tuple(sorted(each.hex() for each in omitted)),
+    )
     yield await writer.small(MANIFEST, msgspec.json.encode(manifest))
     yield await writer.end()
+
+
+async def _read_ahead(blob: Blob) -> tuple[int, AsyncIterator[bytes]]:
+    """Read an object before its member begins, because a stream cannot take a member back.
+
+    A large one is read twice, which needs no temporary space. If only the second read is corrupt,
+    the backup fails.
+    """
+    if blob.size <= IN_MEMORY_MAX:
+        return blob.size, one_chunk(await blob.read())
+    async for _ in blob.chunks(0, blob.size):
+        pass
+    return blob.size, blob.chunks(0, blob.size)
+
+
+def log_omitted(count: int) -> None:
+    """Log the number of cached mirror files that a complete backup lacks, if any."""
+    if count:
+        structlog.get_logger().warning(
+            "unreadable mirror files were omitted from the backup",
+            objects=count,
+            fix="hexhub storage verify --repair",
+        )
+
+
+async def _is_detached(source: Source) -> bool:
+    try:
+        return await backend_of(source.storage).guard.find_detachment() is not None
+    except Unavailable:  # a new location that cannot be checked
+        return True
 
 
 async def _find_detached_objects(source: Source) -> list[bytes]:
@@ -239,10 +284,7 @@ class _Writer:
         return ended
 
     async def small(self, name: str, body: bytes) -> bytes:
-        async def once() -> AsyncIterator[bytes]:
-            yield body
-
-        return b"".join([piece async for piece in self.member(name, len(body), once())])
+        return b"".join([piece async for piece in self.member(name, len(body), one_chunk(body))])
 
     async def member(
         self, name: str, size: int, chunks: AsyncIterator[bytes]

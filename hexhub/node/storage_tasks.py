@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 from functools import partial
 
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.storage import replica_cache
-from hexhub.storage.backends import replica_cache_of
+from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
 PROBE_INTERVAL_S = 3.0
@@ -35,7 +37,12 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         initial_delay_s=FIRST_SCRUB_S,
         retry_s=SCAN_RETRY_S,
     )
-    yield Task("storage_repair", integrity.repair_known, REPAIR_INTERVAL_S)
+    yield Task(
+        "storage_repair",
+        integrity.repair_known,
+        REPAIR_INTERVAL_S,
+        resources=partial(_invalidating_responses, hub),
+    )
     yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
     if (migration := hub.files.migration) is not None:
         yield migration.sharing.task()
@@ -53,3 +60,16 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
             hub.clock,
         )
         yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)
+
+
+@asynccontextmanager
+async def _invalidating_responses(hub: Hub) -> AsyncIterator[None]:
+    """A cached response sends its file without opening the object, even after it is found corrupt."""
+    cache = layers_of(hub.storage).bucket_cache
+    damage = (cache.local if cache else hub.storage).damage
+    loop = asyncio.get_running_loop()
+    damage.on_corrupt = partial(loop.call_soon_threadsafe, hub.topics.invalidate_all)
+    try:
+        yield
+    finally:
+        damage.on_corrupt = lambda: None

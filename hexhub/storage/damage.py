@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Literal, TypeAlias
 
 from hexhub.errors import Unavailable
@@ -19,6 +20,8 @@ class Damage:
     def __init__(self) -> None:
         self._problems: dict[bytes, Problem] = {}
         self.repaired = 0
+        self.on_corrupt: Callable[[], object] = lambda: None
+        """Called from any thread when another object is found corrupt."""
 
     def __len__(self) -> int:
         return len(self._problems)
@@ -41,7 +44,10 @@ class Damage:
 
     def record(self, checksum: bytes, problem: Problem) -> None:
         """Record an object as missing or corrupt."""
+        was_corrupt = self.is_corrupt(checksum)
         self._problems[checksum] = problem
+        if problem == "corrupt" and not was_corrupt:
+            self.on_corrupt()
 
     def mark_intact(self, checksum: bytes) -> None:
         """Record that the stored object matches its checksum."""

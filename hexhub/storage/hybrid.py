@@ -72,6 +72,11 @@ class HybridStorage:
         return wanted - {each async for each, _, _ in self.bucket.names() if each in wanted}
 
     @property
+    def local(self) -> LocalStorage:
+        """The cache's directory."""
+        return self._local
+
+    @property
     def damaged(self) -> int:
         """The number of damaged objects that have not been repaired."""
         return self.bucket.damaged + self._local.damaged

@@ -1,4 +1,6 @@
-"""Local disk storage. Objects are stored at `ab/abcd…` by hex checksum and verified on first read.
+"""Local disk storage. Objects are stored at `ab/abcd…` by hex checksum.
+
+Opening a file verifies it, unless it was verified before and its metadata is unchanged.
 
 Writes are durable before they return. A small object is journaled first (`group_commit.py`). A
 larger file is synced and renamed into place, and then its directory is synced.
@@ -88,20 +90,44 @@ class LocalBlob:
             os.close(descriptor)
 
 
+class StoredBlob(LocalBlob):
+    """An object in a storage directory. Its file may have decayed since its verification."""
+
+    def __init__(self, path: Path, size: int, run: _Run, checksum: bytes, damage: Damage) -> None:
+        super().__init__(path, size, run)
+        self._checksum = checksum
+        self.damage = damage
+        """The damage of that directory, which may be a cache."""
+
+    async def read(self) -> bytes:
+        """Read and verify the whole object: a copy in memory outlasts a repair. Raises Damaged."""
+        return await self._run(self._read_verified)
+
+    def _read_verified(self) -> bytes:
+        data = self._file.read_bytes()
+        if hashlib.sha256(data).digest() != self._checksum:
+            self.damage.record(self._checksum, "corrupt")
+            raise Damaged(f"{self._file.name} does not match its checksum")
+        return data
+
+
 class _ChecksumCache:
-    """A bounded set that the storage threads share. cachetools itself is not thread-safe."""
+    """A bounded map that the storage threads share. cachetools itself is not thread-safe."""
 
     def __init__(self, size_max: int) -> None:
-        self._cache: FIFOCache[bytes, None] = FIFOCache(size_max)
+        self._cache: FIFOCache[bytes, int] = FIFOCache(size_max)
         self._lock = threading.Lock()
 
     def __contains__(self, checksum: bytes) -> bool:
-        with self._lock:
-            return checksum in self._cache
+        return self.get(checksum) is not None
 
-    def add(self, checksum: bytes) -> None:
+    def get(self, checksum: bytes) -> int | None:
         with self._lock:
-            self._cache[checksum] = None
+            return self._cache.get(checksum)
+
+    def add(self, checksum: bytes, value: int = 0) -> None:
+        with self._lock:
+            self._cache[checksum] = value
 
     def discard(self, checksum: bytes) -> None:
         with self._lock:
@@ -216,7 +242,7 @@ class LocalStorage:
         if checksum in self._moving:
             return False
         path = self._path(checksum)
-        return self._touch(path, size) and self._is_intact(path, checksum)
+        return self._touch(path, checksum, size) and self._is_intact(path, checksum)
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
         """Return the checksums that are not stored locally."""
@@ -272,13 +298,15 @@ class LocalStorage:
             raise
         self.damage.mark_intact(checksum)
 
-    def _touch(self, target: Path, size: int) -> bool:
+    def _touch(self, target: Path, checksum: bytes, size: int) -> bool:
         """Update the modification time if the file exists with this size. True if it does."""
         with self._lock:
             try:
-                if target.stat().st_size != size:
+                if (before := target.stat()).st_size != size:
                     return False
                 os.utime(target)
+                if self._verified.get(checksum) == _identity(before):
+                    self._verified.add(checksum, _identity(target.stat()))
             except FileNotFoundError:
                 return False
         return True
@@ -290,8 +318,8 @@ class LocalStorage:
     def _open(self, checksum: bytes) -> LocalBlob:
         path = self._path(checksum)
         try:
-            size = readable_size(path)
-            if checksum not in self._verified:
+            state = _stat_readable(path)
+            if not self._is_verified(checksum, state):
                 self._verify(path, checksum)
         except FileNotFoundError:
             self._verified.discard(checksum)
@@ -301,7 +329,7 @@ class LocalStorage:
             error.filename = str(path)  # a failed read names no file
             raise
         self.damage.mark_present(checksum)
-        return LocalBlob(path, size, self._run)
+        return StoredBlob(path, state.st_size, self._run, checksum, self.damage)
 
     async def read_small(self, checksums: Sequence[bytes]) -> list[bytes | None]:
         """Read and verify several objects. Each that `open` must handle instead is None."""
@@ -331,19 +359,27 @@ class LocalStorage:
     def _is_intact(self, path: Path, checksum: bytes) -> bool:
         """Whether the file exists and matches its checksum."""
         try:
-            if checksum not in self._verified:
-                self._verify(path, checksum)
+            self._verify(path, checksum)
         except (Damaged, FileNotFoundError):
             return False
         return True
 
+    def _is_verified(self, checksum: bytes, state: os.stat_result) -> bool:
+        is_unchanged = self._verified.get(checksum) == _identity(state)
+        return is_unchanged and not self.damage.is_corrupt(checksum)
+
     def _verify(self, path: Path, checksum: bytes) -> None:
+        with self._lock:  # `_touch` changes the file's time and its record together
+            if self._is_verified(checksum, state := path.stat()):
+                return
         with path.open("rb") as file:
             if hashlib.file_digest(file, "sha256").digest() != checksum:
                 self.damage.record(checksum, "corrupt")
                 raise Damaged(f"{path.name} does not match its checksum")
+            with self._lock:
+                if _identity(os.fstat(file.fileno())) == _identity(state):
+                    self._verified.add(checksum, _identity(state))
         self.damage.mark_intact(checksum)
-        self._verified.add(checksum)
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
         """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
@@ -511,12 +547,21 @@ def _exists(path: str) -> bool:
     return True
 
 
+def _identity(state: os.stat_result) -> int:
+    """A value that changes when a program writes or replaces the file."""
+    return hash((state.st_ino, state.st_size, state.st_mtime_ns))
+
+
 def readable_size(path: Path) -> int:
     """Return a file's size, or raise OSError while a response can still report the failure."""
+    return _stat_readable(path).st_size
+
+
+def _stat_readable(path: Path) -> os.stat_result:
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         os.pread(descriptor, 1, 0)
-        return os.fstat(descriptor).st_size
+        return os.fstat(descriptor)
     finally:
         os.close(descriptor)
 

@@ -17,6 +17,7 @@ from hexhub.storage.damage import Damaged
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
+from hexhub.storage.verified_copy import copy_object
 
 
 @dataclass
@@ -48,7 +49,7 @@ async def migrate(
             if await _is_present(source, target, checksum, size, verify=read_back):
                 report.there += 1
             else:
-                await spool.copy_verified(await source.open(checksum), checksum, target.put)
+                await copy_object(source, checksum, spool, target.put)
                 if read_back:
                     await _read_back(target, checksum)
                 report.copied += 1

@@ -12,8 +12,8 @@ from hexhub.errors import HubError, Unavailable
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.spool import Spool
+from hexhub.storage.verified_copy import copy_object
 
-IN_MEMORY_MAX = 256 * 1024
 CHECK_TIMEOUT_S = 8.0
 
 Backend: TypeAlias = MemberBucket | MemberDisk
@@ -95,8 +95,7 @@ class StoragePair:
         self, source: Storage, checksum: bytes, store: Callable[[Spooled], Awaitable[None]]
     ) -> None:
         """Read and verify an object, and pass it to `store`. Raises NotFound, Damaged."""
-        blob = await source.open(checksum)
-        await self._spool.copy_verified(blob, checksum, store, in_memory=IN_MEMORY_MAX)
+        await copy_object(source, checksum, self._spool, store)
 
     async def close(self) -> None:
         """Close the second storage."""

@@ -89,6 +89,8 @@ class S3Blob:
     async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
         """Stream [start, end). A corrupt full read raises Damaged before the last chunk."""
         whole = (start, end) == (0, self.size)
+        if not whole and self._storage.damage.is_corrupt(self._checksum):
+            raise Damaged(f"{self._checksum.hex()} does not match its checksum")
         digest, held = hashlib.sha256(), b""
         async for chunk in self._storage.stream_range(self._checksum, start, end):
             if whole:

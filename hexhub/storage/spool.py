@@ -113,8 +113,7 @@ class Spool:
     ) -> None:
         """Pass a copy of a stored object to `store`. Raises Damaged unless it has `checksum`.
 
-        Every copy between storages goes through here. A directory remembers that it has verified a
-        file, so a later corruption would otherwise be stored under another checksum, as a success.
+        `verified_copy.copy_object` also records the damage, and tries another copy.
         """
         async with self.take(blob.chunks(0, blob.size), blob.size, in_memory=in_memory) as spooled:
             if spooled.checksum != checksum:

@@ -37,8 +37,7 @@ class BucketBackup:
         """Download and verify every blob, and check the tables as a restore does."""
         with table_check.scratch_directory() as folder:
             summary = await self._download(folder, self._bucket.verify, progress)
-            await asyncio.to_thread(table_check.check_tables, folder / TABLES, self.header)
-        return summary
+            return await asyncio.to_thread(_check_tables, folder / TABLES, summary)
 
     async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> Summary:
         """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
@@ -102,7 +101,13 @@ class BucketBackup:
         await for_each(objects, read_object)
         found = len(objects) - len(missing)
         files = len(self._manifest.pages) + len(chunks) + found
-        return Summary(self.header, files, found, total, tuple(sorted(missing))), chunks
+        lost = tuple(sorted(missing))
+        return Summary(self.header, files, found, total, lost, unreadable=lost), chunks
+
+
+def _check_tables(folder: Path, summary: Summary) -> Summary:
+    with table_check.open_tables(folder, summary.header) as view:
+        return summary.classify(view)
 
 
 def _decompress(folder: Path, chunks: list[bytes]) -> Iterator[bytes]:

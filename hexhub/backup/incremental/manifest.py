@@ -15,7 +15,7 @@ CHECKSUM_SIZE = 32
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """One backup. `secret` is the encrypted root secret; `missing` lists unreadable objects."""
+    """One backup. `secret` is the encrypted root secret; `missing` lists lost hosted objects."""
 
     header: Header
     secret: bytes | None

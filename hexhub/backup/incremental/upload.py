@@ -6,7 +6,7 @@ import asyncio
 import hashlib
 import shutil
 import zlib
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -25,14 +25,12 @@ from hexhub.domain.core import mail_queue, objects
 from hexhub.errors import NotFound, TooLarge
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import Mail
-from hexhub.storage import Spooled, Storage
-from hexhub.storage.backends import layers_of
+from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged
-from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
+from hexhub.storage.verified_copy import copy_object
 
 CHUNKS_PER_PAGE = 8
-IN_MEMORY = 256 << 10
 EXPORTS_MAX = 4
 
 
@@ -40,6 +38,7 @@ EXPORTS_MAX = 4
 class _SavedChunk:
     checksum: bytes
     objects: bytes
+    is_hosted: bool
     starts_page: bool
 
 
@@ -71,8 +70,6 @@ class Uploader:
         """Create a backup, and return its name and manifest."""
         spool = await asyncio.to_thread(Spool, self._folder)
         status = source.node.status()
-        # Reading through the cache would evict the objects that clients use.
-        storage = layers_of(source.storage).bucket or source.storage
         missing: list[bytes] = []
         upload = partial(self.stored.upload, bucket)
 
@@ -80,10 +77,11 @@ class Uploader:
             if staged := self._staged.get(checksum):
                 await upload(staged)
                 progress(staged.size)
-            elif (size := await _copy_object(storage, spool, upload, checksum)) is None:
+                return
+            try:
+                progress(await copy_object(source.storage, checksum, spool, upload))
+            except (NotFound, Damaged, TooLarge):  # an outage fails the run instead
                 missing.append(checksum)
-            else:
-                progress(size)
 
         try:
             # An object may be deleted with its row after the export. It is only lost if the next
@@ -105,14 +103,16 @@ class Uploader:
             self._staged = {}
             await asyncio.to_thread(shutil.rmtree, self._folder, ignore_errors=True)
         self._complete_pages = set() if missing else set(pages)
+        hosted = await asyncio.to_thread(_find_hosted, export.chunks, missing)
+        write.log_omitted(len(missing) - len(hosted))
         backup = manifest.Manifest(
             header=export.description,
             secret=await write.encrypt_root_secret(source, passphrase),
             metadata=export.metadata,
             pages=pages,
-            missing=missing,
+            missing=hosted,
         )
-        name = catalog.format_name(backup.header.created_at, manifest.SUFFIX, complete=not missing)
+        name = catalog.format_name(backup.header.created_at, manifest.SUFFIX, complete=not hosted)
         data = manifest.encode(backup)
         await bucket.write_intent(name, pages)
         async with lease.confirmed():
@@ -125,6 +125,7 @@ class Uploader:
         return _SavedChunk(
             self._stage(zlib.compress(chunk.data, write.TABLES_LEVEL)),
             b"".join(checksum for row in records for checksum in objects.checksums_of(row)),
+            is_hosted=chunk.table is not None and objects.is_hosted(chunk.table),
             # Decided by key, so that a new chunk does not shift all later pages.
             starts_page=hashlib.sha256(chunk.start).digest()[0] % CHUNKS_PER_PAGE == 0,
         )
@@ -164,14 +165,9 @@ def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:
         )
 
 
-async def _copy_object(
-    storage: Storage, spool: Spool, upload: Callable[[Spooled], Awaitable[None]], checksum: bytes
-) -> int | None:
-    """Copy an object and return its size; None if it is missing or corrupt. An outage raises."""
-    try:
-        with bulk_reads():
-            blob = await storage.open(checksum)
-        await spool.copy_verified(blob, checksum, upload, in_memory=IN_MEMORY)
-    except (NotFound, Damaged, TooLarge):
-        return None
-    return blob.size
+def _find_hosted(chunks: list[_SavedChunk], checksums: list[bytes]) -> list[bytes]:
+    """Use the exported rows, because the tables may have changed since."""
+    if not checksums:
+        return []
+    hosted = b"".join(chunk.objects for chunk in chunks if chunk.is_hosted)
+    return sorted(set(checksums).intersection(manifest.split_checksums(hosted)))

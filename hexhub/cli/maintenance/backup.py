@@ -142,7 +142,17 @@ def create(
         "seconds": round(time.monotonic() - began, 2),
     }
     show(value, as_json, _format_summary(value))
+    _warn_about_omitted(value)
     _require_complete(value)
+
+
+def _warn_about_omitted(value: dict[str, Any]) -> None:
+    if value["omitted"]:
+        click.echo(
+            f"warning: cached mirror files that this backup lacks: {len(value['omitted'])}. "
+            "On the running hub, `hexhub storage verify --repair` downloads them again",
+            err=True,
+        )
 
 
 def _require_complete(value: dict[str, Any]) -> None:
@@ -153,8 +163,9 @@ def _require_complete(value: dict[str, Any]) -> None:
 
 
 def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
-    """Fail if objects are missing, except for a file: existing scripts expect exit code 0."""
-    if isinstance(location, S3Url) or location.is_dir():
+    """Fail if objects are missing, unless a named file lists them: scripts expect exit code 0."""
+    _warn_about_omitted(value)
+    if isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
         _require_complete(value)
     elif value["missing"]:
         click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
@@ -191,6 +202,8 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
         "objects": checked.objects,
         "content_bytes": checked.size,
         "missing": list(checked.missing),
+        "omitted": list(checked.omitted),
+        "unreadable": list(checked.unreadable),
     }
 
 
@@ -342,6 +355,12 @@ def verify(
 
     value = execute("verification", check())
     show(value, as_json, _format_summary(value))
+    if value["unreadable"] and isinstance(file, Path):
+        raise Failed(
+            f"hosted objects in this archive that are corrupt: {len(value['unreadable'])}. "
+            "`hexhub backup restore` recovers everything else",
+            ExitCode.CORRUPT,
+        )
     _report_missing(file, value)
 
 

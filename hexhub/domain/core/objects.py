@@ -29,6 +29,11 @@ SUPERSEDED_MAX = 16
 """Older objects are left to garbage collection."""
 
 
+def is_hosted(table: type[Record]) -> bool:
+    """Whether a table's objects were published here. The mirror can download all others again."""
+    return table in (Release, StagedRelease, ExpiredRelease)
+
+
 def checksums_of(record: Record | None) -> tuple[bytes, ...]:
     """Return the checksums of the objects that a row references."""
     if isinstance(record, StagedRelease | ExpiredRelease):
@@ -78,3 +83,9 @@ def referenced_checksums(view: View) -> Iterator[bytes]:
     for carrier in REFERENCING_TABLES:
         for record in view.scan(carrier):
             yield from checksums_of(record)
+
+
+def hosted_checksums(view: View) -> set[bytes]:
+    """Return the hosted objects. One that the mirror has also cached is among them."""
+    tables = filter(is_hosted, REFERENCING_TABLES)
+    return {each for table in tables for row in view.scan(table) for each in checksums_of(row)}

@@ -10,6 +10,7 @@ import pytest
 from hexhub import config
 from hexhub.cli.diagnostics.checks_storage import check_storage
 from hexhub.node import background_tasks
+from hexhub.schema import CachedFile
 from tests.hexhub.packages import package
 
 
@@ -41,6 +42,21 @@ def backdate(folder):
 async def publish(hub, name):
     body = package(name)
     assert (await (await hub.user(f"{name}_author")).publish(body)).status == 201
+    return body
+
+
+async def cache_file(hub, body):
+    """Store a file and its row, as the mirror does."""
+    spooled = hub.hub.files.spool.small(body)
+    await hub.hub.storage.keep(spooled)
+    row = CachedFile(
+        path=f"tarballs/dep_{spooled.checksum.hex()[:8]}-1.0.0.tar",
+        checksum=spooled.checksum,
+        size=len(body),
+        upstream="upstream",
+        fetched_at=hub.clock.now(),
+    )
+    await hub.hub.store.transact(lambda tx: tx.put(row))
     return body
 
 

@@ -143,6 +143,8 @@ def verification_job(schedule: Schedule, name: str) -> Work:
         content = (
             "tables only (no packages)" if tables_only else pluralize(checked.objects, "object")
         )
+        if checked.omitted:
+            content += f" (without {pluralize(len(checked.omitted), 'cached mirror file')})"
         return (
             f"Backup verified: {pluralize(checked.files, 'file')}, "
             f"{content}, {size(checked.size)}, "
