@@ -47,7 +47,7 @@ from hexhub.storage import Blob, Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
 from hexhub.storage.spool import one_chunk
-from hexhub.storage.verified_copy import read_verified
+from hexhub.storage.verified_copy import NO_COPY, read_verified
 
 CHUNK = 1 << 20
 IN_MEMORY_MAX = 2 << 20
@@ -108,12 +108,12 @@ async def stream(
     writer = _Writer()
     lost = await _find_detached_objects(source) if tables_only else []
     wanted: set[bytes] = set()
-    hosted: set[bytes] = set()
+    required: set[bytes] = set()
 
     def collect_references(view: View) -> None:
         if not tables_only:
             wanted.update(objects.referenced_checksums(view))
-            hosted.update(objects.hosted_checksums(view))
+            required.update(objects.hosted_checksums(view))
 
     with ExitStack() as opened:
         await table_scans.read_in_thread(source.node.store, collect_references)
@@ -140,14 +140,16 @@ async def stream(
     for checksum in sorted(wanted):
         try:
             size, chunks = await read_verified(source.storage, checksum, _read_ahead)
-        except HubError:
+        except HubError as error:
             lost.append(checksum)
+            if not isinstance(error, NO_COPY):  # an outage is no reason to omit a cached file
+                required.add(checksum)
             continue
         async for piece in writer.member(OBJECTS + checksum.hex(), size, chunks):
             yield piece
     # An offline mirror whose storage is detached has lost more than a cache.
     is_detached = bool(lost) and (tables_only or await _is_detached(source))
-    omitted = set() if is_detached else set(lost) - hosted
+    omitted = set() if is_detached else set(lost) - required
     missing = [each for each in lost if each not in omitted]
     for checksum in missing:
         on_missing(checksum)

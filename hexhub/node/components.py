@@ -20,6 +20,7 @@ from hexhub.backup.schedule import Schedule
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived import table_scans
+from hexhub.derived.hosted_objects import HostedObjects
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
@@ -167,25 +168,26 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
 async def open_member_storage(config: Config, node: Node, spool: Spool, clock: Clock) -> Storage:
     """Open the storage of a running node, with peer replication and the replica cache."""
     cache_folder = config.data_dir / replica_cache.DIRECTORY
+    reserve = disk_reserve(config, node, clock)
     storage: Storage
     if config.storage_type != "local" and node.replica:
         bucket = await open_bucket(config, clock)
         cache = await _open_replica_cache(cache_folder, clock)
-        storage = ReplicaBucketStorage(
-            bucket, cache, _cache_spool(config), lambda: node.replica, _reserve(config, node, clock)
-        )
+        storage = ReplicaBucketStorage(bucket, cache, _cache_spool(config), lambda: node.replica)
     else:
         if config.storage_type == "hybrid" and _cluster_uses_disks(node):
             # Moves the cache to a subdirectory; see `_open_local`.
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
         storage = adapt(await open_storage(config))
-        if bucket_cache := layers_of(storage).bucket_cache:
-            bucket_cache.reserve = _reserve(config, node, clock)
+    if bucket_cache := layers_of(storage).bucket_cache:
+        bucket_cache.local.share_reserve(reserve)
     if shared := layers_of(storage).bucket:
         shared.clock = clock  # a custom backend replaces `open_storage`, whose arguments are fixed
         shared.may_sweep = partial(_may_sweep_bucket, node)
         return storage
     directory = layers_of(storage).directory
+    if directory is not None:
+        directory.share_reserve(reserve)
     if not node.clustered or directory is None:
         return storage
     cache = await _open_replica_cache(cache_folder, clock)
@@ -206,6 +208,7 @@ def member_disk(
     config: Config, node: Node, spool: Spool, local: LocalStorage, cache: ReplicaCache, clock: Clock
 ) -> MemberDisk:
     """Replicate a local storage between the members."""
+    cache.share_reserve(local.reserve)
     return MemberDisk(
         local,
         spool,
@@ -215,12 +218,13 @@ def member_disk(
         cache=cache,
         hold_all=config.replica_objects == "all",
         is_cut_off=lambda: node.cut_off,
-        reserve=_reserve(config, node, clock),
+        hosted=HostedObjects(node.store).read,
         clock=clock,
     )
 
 
-def _reserve(config: Config, node: Node, clock: Clock) -> DiskReserve:
+def disk_reserve(config: Config, node: Node, clock: Clock) -> DiskReserve:
+    """Create the reserve of the data directory's volume, which provides those of other volumes."""
     return DiskReserve(config.data_dir, node.settings.disk_reserve, clock)
 
 

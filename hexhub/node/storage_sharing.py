@@ -48,7 +48,7 @@ async def enforce(
             second: Backend = await components.open_bucket(config, clock)
             as_primary = replace(config, storage_type="s3")
         else:
-            second = await _open_second_disk(config, node, spool, clock)
+            second = await _open_second_disk(config, node, storage, spool, clock)
             as_primary = replace(config, storage_type="local")
         storage_ownership.enforce(as_primary, state, second, clock, is_primary=False)
         return second
@@ -70,10 +70,16 @@ def _caches_in_storage_path(config: Config, storage: Storage) -> bool:
     return replica_cache_of(storage) is None and not (config.storage_path / MARKERS).exists()
 
 
-async def _open_second_disk(config: Config, node: Node, spool: Spool, clock: Clock) -> MemberDisk:
+async def _open_second_disk(
+    config: Config, node: Node, primary: Storage, spool: Spool, clock: Clock
+) -> MemberDisk:
     # The cache of hybrid storage owns the journals.
     journals = config.data_dir / components.JOURNALS if config.storage_type == "s3" else None
     local = await asyncio.to_thread(LocalStorage, config.storage_path, journals=journals)
+    hybrid = layers_of(primary).bucket_cache
+    local.share_reserve(
+        hybrid.local.reserve if hybrid else components.disk_reserve(config, node, clock)
+    )
     cache = await asyncio.to_thread(ReplicaCache, config.data_dir / SECOND_CACHE, clock)
     return components.member_disk(
         replace(config, replica_objects="cache"), node, spool, local, cache, clock

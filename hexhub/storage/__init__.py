@@ -79,7 +79,10 @@ class Storage(Protocol):
         ...
 
     async def keep(self, spooled: Spooled) -> None:
-        """Like `put`, but without a quorum. For objects that can be fetched again."""
+        """Like `put`, but without a quorum. For objects that can be fetched again.
+
+        May raise StorageFull while there is still room for `put`.
+        """
         ...
 
     async def open(self, checksum: bytes) -> Blob:

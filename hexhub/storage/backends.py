@@ -86,6 +86,17 @@ def fetches_on_demand(storage: Storage) -> bool:
     return isinstance(storage, PeerStorage) and storage.on_demand
 
 
+async def is_caching_paused(storage: Storage) -> bool:
+    """Whether this node's disk is too full for further mirror files."""
+    directory = layers_of(storage).directory
+    if fetches_on_demand(storage):
+        directory = replica_cache_of(storage)
+    try:
+        return directory is not None and await directory.reserve.is_caching_paused()
+    except OSError:  # `writable` reports a missing or failed directory
+        return False
+
+
 class CacheUsage(NamedTuple):
     """The size of a disk cache in bytes, and the results of its lookups."""
 

@@ -214,14 +214,21 @@ class Backfill:
 
     async def _fetch(self) -> list[bytes]:
         """Try to fetch the wanted objects, and return them all. A full disk sets `_disk_full`."""
-        self._disk_full = None
         wanted = list(self._queue.wanted)
+        await self._fetch_all(wanted)
+        if (full := self._disk_full) and isinstance(self._storage, PeerStorage):
+            hosted = await self._storage.hosted()  # these may use more space than cached files
+            await self._fetch_all([each for each in wanted if each in hosted])
+            self._disk_full = self._disk_full or full
+        return wanted
+
+    async def _fetch_all(self, wanted: list[bytes]) -> None:
+        self._disk_full = None
         size = min(BATCH, len(wanted) // CONCURRENCY + 1)
         batches = (wanted[start : start + size] for start in range(0, len(wanted), size))
         async with asyncio.TaskGroup() as group:
             for _ in range(min(CONCURRENCY, len(wanted))):
                 group.create_task(self._fetch_batches(batches))
-        return wanted
 
     async def _fetch_batches(self, batches: Iterator[list[bytes]]) -> None:
         try:

@@ -1,27 +1,45 @@
-"""Keeps copies of objects from filling the disk of the data directory.
+"""Decides which writes may use the remaining space of a volume.
 
-That disk holds the Raft log, and a node exits if it cannot append to the log.
+The data directory's volume holds the Raft log, and a node exits if it cannot append to the log. On
+every volume, caching stops first, so that publishing continues.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+import shutil
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from enum import IntEnum
 from pathlib import Path
 
 from cluster.files import free_bytes
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import StorageFull
+from hexhub.runtime.single_flight import SingleFlight
+from hexhub.storage import Spooled
 
 HEADROOM = 16 << 20
 """Copies that can wait stop this far above the reserve, so that the node still accepts writes."""
+PUBLISHING_ROOM_MAX = 256 << 20
+"""The space that caches leave for publishing. On a small volume, it is a quarter."""
 MEASUREMENT_S = 0.5
 """How long a measurement of the free space is used."""
 
 
+class Purpose(IntEnum):
+    """Why an object is written. A later purpose must leave more space."""
+
+    PUBLISH = 0
+    COPY = 1
+    """A copy of a hosted object, or one that a replica needs for a read."""
+    CACHED_COPY = 2
+    """It has more room than CACHE, so that members with equal disks store the same objects."""
+    CACHE = 3
+
+
 class DiskReserve:
-    """Admits writes while `size` bytes remain free on the disk of `folder`; all without a folder."""
+    """The volume of `folder`, where `size` bytes stay free. Without a folder, it admits all."""
 
     def __init__(
         self, folder: Path | None = None, size: int = 0, clock: Clock = SYSTEM_CLOCK
@@ -29,33 +47,68 @@ class DiskReserve:
         self._clock = clock
         self._folder = folder
         self._size = size
+        self._data_volume = self
+        """Every object passes through the spool or the journal in the data directory."""
+        self._volumes = {folder.stat().st_dev: self} if folder else {}
+        self._total = 0
         self._free = 0
         """The free bytes at the last measurement, less the writes that were completed since."""
         self._writing = 0
         self._written = 0
         self._expires_at = 0.0
+        self._measuring = SingleFlight[None]()  # a hung volume blocks only one thread
+
+    def for_folder(self, folder: Path) -> DiskReserve:
+        """Return this node's reserve for the volume of an existing directory."""
+        volumes, device = self._data_volume._volumes, folder.stat().st_dev
+        if device not in volumes:
+            volumes[device] = DiskReserve(folder, 0, self._clock)
+            volumes[device]._data_volume = self._data_volume
+        return volumes[device]
+
+    def claim_spooled(
+        self, objects: Sequence[Spooled], purpose: Purpose
+    ) -> AbstractAsyncContextManager[None]:
+        """Like `claim`, for objects that are in memory or in the spool."""
+        in_files = sum(each.size for each in objects if each.data is None)
+        return self.claim(sum(each.size for each in objects), purpose, in_spool=in_files)
 
     @asynccontextmanager
     async def claim(
-        self, size: int, *, headroom: bool = False, for_read: bool = False
+        self, size: int, purpose: Purpose = Purpose.PUBLISH, *, in_spool: int = 0
     ) -> AsyncIterator[None]:
-        """Set `size` bytes aside while the block writes them. Raises StorageFull.
+        """Set `size` bytes aside while the block writes them. Raises StorageFull, OSError.
 
-        Reads continue on a full disk, so a write that one needs may use half of the reserve.
+        `in_spool` of them are already in the data directory.
         """
-        if self._folder is None:
-            yield
+        if self._data_volume is self:
+            async with self._set_aside(size, purpose, in_spool):
+                yield
             return
-        needed = (
-            (self._size // 2 if for_read else self._size) + size + (HEADROOM if headroom else 0)
-        )
-        if self._free - self._writing < needed or self._clock.monotonic() >= self._expires_at:
-            await self._measure(self._folder)
-        if self._free - self._writing < needed:
-            raise StorageFull(
-                "no space left on the server's disk: the data directory is nearly full; "
-                "free some space"
-            )
+        async with (
+            self._data_volume._set_aside(size, min(purpose, Purpose.COPY), in_spool),
+            self._set_aside(size, purpose, 0),
+        ):
+            yield
+
+    async def is_caching_paused(self) -> bool:
+        """Whether even the smallest file would not be cached now. Raises OSError."""
+        self._expires_at = self._data_volume._expires_at = 0.0
+        try:
+            async with self.claim(0, Purpose.CACHE):
+                return False
+        except StorageFull:
+            return True
+
+    @asynccontextmanager
+    async def _set_aside(self, size: int, purpose: Purpose, written: int) -> AsyncIterator[None]:
+        if self._folder is not None:
+            is_outdated = written or self._clock.monotonic() >= self._expires_at
+            if is_outdated or not self._admits(size, purpose, written):
+                await self._measuring.run(None, self._measure)
+        if not self._admits(size, purpose, written):
+            raise StorageFull(f"no space left on the server's disk: {self._describe(purpose)}")
+        size -= written
         self._writing += size
         try:
             yield
@@ -64,8 +117,31 @@ class DiskReserve:
             self._written += size
             self._free -= size
 
-    async def _measure(self, folder: Path) -> None:
-        before = self._written
-        free = await asyncio.to_thread(free_bytes, folder)
+    def _admits(self, size: int, purpose: Purpose, written: int) -> bool:
+        if not self._total:  # some FUSE mounts report no size
+            return True
+        for_copies = self._size + HEADROOM if self._size else 0
+        room = min(PUBLISHING_ROOM_MAX, max(0, self._total - for_copies) // 4)
+        needed = {
+            Purpose.PUBLISH: self._size + size,
+            Purpose.COPY: for_copies + size,
+            Purpose.CACHED_COPY: for_copies + room // 2 + size,
+            # The last file may cross the limit, so the free space alone shows that it was reached.
+            Purpose.CACHE: for_copies + room + max(0, size - room // 4),
+        }
+        return self._free - self._writing + written >= needed[purpose]
+
+    def _describe(self, purpose: Purpose) -> str:
+        if purpose > Purpose.COPY:
+            return "caching is paused to leave room for publishing; free some space"
+        volume = "the data directory" if self._data_volume is self else "the storage volume"
+        return f"{volume} is nearly full; free some space"
+
+    async def _measure(self) -> None:
+        folder, before = self._folder, self._written
+        assert folder is not None
+        free, self._total = await asyncio.to_thread(
+            lambda: (free_bytes(folder), shutil.disk_usage(folder).total)
+        )
         self._free = free - (self._written - before)
         self._expires_at = self._clock.monotonic() + MEASUREMENT_S

@@ -13,7 +13,7 @@ from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk_reserve import DiskReserve
+from hexhub.storage.disk_reserve import Purpose
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
@@ -24,7 +24,7 @@ WARNING_INTERVAL_S = 300.0
 class HybridStorage:
     """The bucket is authoritative, so a failure of the cache's disk fails no read or upload.
 
-    `size_max` limits the cache, in bytes.
+    `size_max` limits the cache, in bytes. It also stops growing before it fills its disk.
     """
 
     def __init__(self, bucket: S3Storage, local: LocalStorage, spool: Spool, size_max: int) -> None:
@@ -33,8 +33,6 @@ class HybridStorage:
         self._local = local
         self._spool = spool
         self.size_max = size_max
-        self.reserve = DiskReserve(clock=bucket.clock)
-        """The cache stops growing before it fills the disk, and reads then go to the bucket."""
         self.may_evict: Callable[[], bool] = lambda: True
         """False while the cache's directory is also the local storage of a migration."""
         self.has_replaced_data: Callable[[], bool] = lambda: False
@@ -139,7 +137,7 @@ class HybridStorage:
         blob = await self.bucket.open(checksum)
         if blob.size > self.size_max // 2:
             raise StorageFull("the object is too large for the cache")
-        async with self.reserve.claim(blob.size, headroom=True):
+        async with self._local.reserve.claim(blob.size, Purpose.CACHED_COPY):
             await self._spool.copy_verified(blob, checksum, self._local.put)
         self._mark_used(checksum, blob.size)
         await self._evict()
@@ -151,7 +149,7 @@ class HybridStorage:
 
     async def _copy(self, spooled: Spooled) -> None:
         try:
-            async with self.reserve.claim(spooled.size, headroom=True):
+            async with self._local.reserve.claim_spooled([spooled], Purpose.CACHED_COPY):
                 await self._local.put(spooled)
         except StorageFull:
             return

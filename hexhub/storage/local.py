@@ -35,6 +35,7 @@ from hexhub.errors import NotFound
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.disk_errors import translate_write_error
+from hexhub.storage.disk_reserve import DiskReserve, Purpose
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
 from hexhub.storage.guard import Guard
 from hexhub.storage.write_check import WriteCheck
@@ -152,6 +153,7 @@ class LocalStorage:
         self._lock = threading.Lock()
         self.damage = Damage()
         self.guard = Guard()
+        self.reserve = DiskReserve()
         self.write_checks = [WriteCheck(folder)]
         """One for each directory that a write needs. A node adds that of its spool."""
         self._moving: set[bytes] = set()
@@ -168,6 +170,10 @@ class LocalStorage:
                     sound=lambda checksum: self._is_intact(self._path(checksum), checksum),
                     lost=lambda checksum: self.damage.record(checksum, "missing"),
                 )
+
+    def share_reserve(self, reserve: DiskReserve) -> None:
+        """Follow a running node's reserve for this directory's volume."""
+        self.reserve = reserve.for_folder(self._folder)
 
     @property
     def damaged(self) -> int:
@@ -226,12 +232,14 @@ class LocalStorage:
         return checksum in self._recent
 
     async def keep(self, spooled: Spooled) -> None:
-        """Store an object. The same as `put`, because this backend has no quorum."""
-        await self.put(spooled)
+        """Like `put`, but raise StorageFull while there is still room for publishing."""
+        async with self.reserve.claim_spooled([spooled], Purpose.CACHE):
+            await self.put(spooled)
 
     async def keep_many(self, objects: Sequence[Spooled]) -> None:
-        """The same as `put_many`."""
-        await self.put_many(objects)
+        """Like `keep`, for small objects."""
+        async with self.reserve.claim_spooled(objects, Purpose.CACHE):
+            await self.put_many(objects)
 
     async def renew(self, checksum: bytes, size: int) -> bool:
         """Restart an object's garbage collection grace period. Returns whether it is intact."""
@@ -612,7 +620,6 @@ def sync_folder(folder: Path) -> None:
 
 
 def _is_full(folder: Path) -> bool:
-    """STORAGE_PATH can be a separate volume, which the reserve of DATA_DIR does not cover."""
     try:
         usage = shutil.disk_usage(folder)
     except OSError:

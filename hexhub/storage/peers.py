@@ -17,7 +17,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -34,7 +34,7 @@ from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.disk_errors import is_disk_error
-from hexhub.storage.disk_reserve import DiskReserve
+from hexhub.storage.disk_reserve import Purpose
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.inventory import Inventory
@@ -89,6 +89,8 @@ class Put(msgspec.Struct, frozen=True, tag=True):
     size: int
     carried: dict[str, str] = {}
     data: bytes = b""
+    is_copy: bool = False
+    """Whether no publish waits for it. Members before 0.8.0 ignore this."""
 
 
 _request: msgspec.msgpack.Decoder[Get | GetMany | Put] = msgspec.msgpack.Decoder(
@@ -99,6 +101,10 @@ _size = msgspec.msgpack.Decoder(int)
 
 Members: TypeAlias = Callable[[], Sequence[Member]]
 """The members as this node sees them, itself included."""
+
+
+class NoRoomToFetch(Unavailable):
+    """Only other members have an object, and this one has no space for it."""
 
 
 class _UnstoredBlob:
@@ -122,7 +128,7 @@ class PeerStorage:
     """Local storage that replicates writes to peers and fetches missing objects from them.
 
     While this node is a read replica, it stores new objects in `cache`, unless `hold_all` is set.
-    Objects are stored only while `reserve` remains free.
+    `hosted` returns the objects that may use the space that caches must leave.
     """
 
     def __init__(
@@ -136,10 +142,10 @@ class PeerStorage:
         cache: ReplicaCache | None = None,
         hold_all: bool = False,
         is_cut_off: Callable[[], bool] = lambda: False,
-        reserve: DiskReserve,
+        hosted: Callable[[], Awaitable[set[bytes]]],
         clock: Clock,
     ) -> None:
-        self._reserve = reserve
+        self.hosted = hosted
         self._timings = clock.timings
         self._is_cut_off = is_cut_off
         self.cache = cache
@@ -234,13 +240,12 @@ class PeerStorage:
         Voters do not fetch from a replica, so a replica also sends the object to one of them. So
         does a voter that is about to be removed.
         """
-        await self._put_here(self._destination, spooled, for_read=True)  # a mirrored file
+        await self._destination.keep(spooled)
         await self._hand_over([spooled])
 
     async def keep_many(self, objects: Sequence[Spooled]) -> None:
         """Like `keep`, for small objects, with one sync if possible."""
-        async with self._reserve.claim(sum(each.size for each in objects), for_read=True):
-            await self._destination.put_many(objects)
+        await self._destination.keep_many(objects)
         await self._hand_over(objects)
 
     async def _hand_over(self, objects: Sequence[Spooled]) -> None:
@@ -248,16 +253,35 @@ class PeerStorage:
 
             async def send(spooled: Spooled) -> None:
                 with suppress(StorageFull):  # `supply_voters` sends it later
-                    await self._send(random.choice(voters), spooled)
+                    await self._send(random.choice(voters), spooled, is_copy=True)
 
             await for_each(objects, send)
 
-    async def _put_here(
-        self, destination: LocalStorage, spooled: Spooled, *, for_read: bool = False
-    ) -> None:
-        size = len(spooled.data or b"")  # a spooled file has its space
-        async with self._reserve.claim(size, for_read=for_read):
+    async def _put_here(self, destination: LocalStorage, spooled: Spooled) -> None:
+        async with destination.reserve.claim_spooled([spooled], Purpose.PUBLISH):
             await destination.put(spooled)
+
+    @asynccontextmanager
+    async def _claim_copy(
+        self, destination: LocalStorage, checksums: Iterable[bytes], size: int
+    ) -> AsyncIterator[None]:
+        """Set space aside for copies. Their kind is looked up only on a nearly full disk."""
+        async with AsyncExitStack() as stack:
+            try:
+                await stack.enter_async_context(
+                    destination.reserve.claim(size, Purpose.CACHED_COPY)
+                )
+            except StorageFull:
+                # A replica's cache evicts such an object soon after the read.
+                if destination is self._local and not (await self.hosted()).issuperset(checksums):
+                    raise
+                await stack.enter_async_context(destination.reserve.claim(size, Purpose.COPY))
+            yield
+
+    def _claim_offer(self, offer: Put) -> AbstractAsyncContextManager[None]:
+        if offer.is_copy:
+            return self._claim_copy(self._local, [offer.checksum], offer.size)
+        return self._local.reserve.claim(offer.size, Purpose.PUBLISH)
 
     async def supply_voters(self) -> None:
         """On a replica, send each voter the objects that it needs. Raises StorageFull."""
@@ -268,20 +292,23 @@ class PeerStorage:
             return
         # Voters copy all other objects from each other.
         lost = await self.missing_on_voters(set[bytes]().union(*wanted.values()))
+        hosted = await self.hosted() if lost else set()  # first: a voter may refuse the others
         for name, checksums in wanted.items():
-            for checksum in checksums & lost:
+            for checksum in sorted(checksums & lost, key=lambda each: each not in hosted):
                 with suppress(NotFound, Damaged), bulk_reads():
                     blob = await self._open_here(checksum)
                     assert blob.path is not None
-                    if not await self._send(name, Spooled(blob.path, blob.size, checksum)):
+                    if not await self._send(
+                        name, Spooled(blob.path, blob.size, checksum), is_copy=True
+                    ):
                         break
 
-    async def _send(self, name: str, spooled: Spooled) -> bool:
+    async def _send(self, name: str, spooled: Spooled, *, is_copy: bool = False) -> bool:
         """Send an object. Returns whether the member stored it durably. Raises StorageFull."""
 
         async def offered(reader: FrameReader, writer: FrameWriter) -> bytes:
             data = spooled.data or b""
-            offer = Put(spooled.checksum, spooled.size, tracing.context_headers(), data)
+            offer = Put(spooled.checksum, spooled.size, tracing.context_headers(), data, is_copy)
             await _with_timeout(writer.write(msgspec.msgpack.encode(offer)))
             answer = await _with_timeout(reader.read())
             if answer == SEND:
@@ -336,7 +363,7 @@ class PeerStorage:
         except NotFound:
             raise error from None
         except StorageFull:  # a load balancer retries a 503 on another node
-            raise Unavailable("this node has no disk space to fetch this object") from None
+            raise NoRoomToFetch("this node has no disk space to fetch this object") from None
         except TimeoutError:
             raise Unavailable("this object is still being replicated; try again") from None
 
@@ -377,7 +404,7 @@ class PeerStorage:
         except NotFound:
             return False
         try:
-            async with self._reserve.claim(blob.size):
+            async with self._claim_copy(self._local, [checksum], blob.size):
                 await self._spool.copy_verified(
                     blob, checksum, self._local.put, in_memory=OBJECT_MAX
                 )
@@ -400,7 +427,7 @@ class PeerStorage:
                 return None
             async with AsyncExitStack() as stack:
                 try:
-                    await stack.enter_async_context(self._reserve.claim(size, headroom=True))
+                    await stack.enter_async_context(self._claim_copy(destination, [checksum], size))
                 except StorageFull:
                     if size > UNSTORED_MAX:
                         raise
@@ -435,7 +462,7 @@ class PeerStorage:
 
         Use `fetch` for those that remain: it also reports why they fail. Raises StorageFull.
         """
-        async with self._reserve.claim(0, headroom=True):
+        async with self._claim_copy(self._local, checksums, 0):
             remote = [each for each in checksums if self.cache is None or each not in self.cache]
         for name in self._sources():
             if not any(each in self.wanted for each in remote):
@@ -460,7 +487,7 @@ class PeerStorage:
             if (size := await _receive_size(reader)) is None:
                 continue
             if size > OBJECT_MAX:
-                async with self._reserve.claim(size, headroom=True):
+                async with self._claim_copy(self._local, [checksum], size):
                     pieces = _receive_chunks(reader, size)
                     await self._store_received(checksum, size, pieces, self._local)
                 self.queue.discard(checksum)
@@ -480,7 +507,7 @@ class PeerStorage:
             return
         hashed = await asyncio.to_thread(lambda: list(map(self._spool.small, received.values())))
         intact = [each for key, each in zip(received, hashed, strict=True) if each.checksum == key]
-        async with self._reserve.claim(sum(each.size for each in intact), headroom=True):
+        async with self._claim_copy(self._local, received, sum(each.size for each in intact)):
             await self._local.put_many(intact)
         for each in intact:
             self.queue.discard(each.checksum)
@@ -614,7 +641,7 @@ class PeerStorage:
         await _with_timeout(writer.write(SEND))
         pieces = _receive_chunks(reader, request.size)
         try:
-            async with self._reserve.claim(request.size):
+            async with self._claim_offer(request):
                 await self._store_received(request.checksum, request.size, pieces, self._local)
         except StorageFull:
             async for _ in pieces:  # the sender reads the response only after its last chunk
@@ -630,7 +657,8 @@ class PeerStorage:
         if spooled.checksum != request.checksum or spooled.size != request.size:
             raise Malformed(MISMATCH)
         try:
-            await self._put_here(self._local, spooled)
+            async with self._claim_offer(request):
+                await self._local.put(spooled)
         except StorageFull:
             await _with_timeout(writer.write(FULL))
             return

@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable
 
-from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import ReplicaCache
@@ -22,11 +21,9 @@ class ReplicaBucketStorage(HybridStorage):
         cache: ReplicaCache,
         spool: Spool,
         is_replica: Callable[[], bool],
-        reserve: DiskReserve | None = None,
     ) -> None:
         super().__init__(bucket, cache, spool, sys.maxsize)
         self.cache = cache
-        self.reserve = reserve or self.reserve
         self._is_replica = is_replica
         self.queue = FetchQueue()
 

@@ -13,16 +13,19 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import HubError, NotFound, TooLarge
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.backends import layers_of
 from hexhub.storage.damage import Damaged
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.local import StoredBlob
+from hexhub.storage.peers import NoRoomToFetch
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
 
 T = TypeVar("T")
+NO_COPY = (NotFound, Damaged, NoRoomToFetch, TooLarge)
+"""The errors that concern one object, as opposed to an outage of the storage."""
 
 
 async def read_verified(

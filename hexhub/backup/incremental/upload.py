@@ -22,13 +22,11 @@ from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.domain.core import mail_queue, objects
-from hexhub.errors import NotFound, TooLarge
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import Mail
 from hexhub.storage import Spooled
-from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
-from hexhub.storage.verified_copy import copy_object
+from hexhub.storage.verified_copy import NO_COPY, copy_object
 
 CHUNKS_PER_PAGE = 8
 EXPORTS_MAX = 4
@@ -80,7 +78,7 @@ class Uploader:
                 return
             try:
                 progress(await copy_object(source.storage, checksum, spool, upload))
-            except (NotFound, Damaged, TooLarge):  # an outage fails the run instead
+            except NO_COPY:  # an outage fails the run instead
                 missing.append(checksum)
 
         try:

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 from cluster import Member
 from cluster.transport.handshake import Address, Hello
@@ -48,6 +49,8 @@ class StorageNode:
         )
         self.local = LocalStorage(folder / "storage", journals=folder / "arriving")
         self.cache = ReplicaCache(folder / "cache", clock)
+        self.local.reserve = self.cache.reserve = DiskReserve(folder, RESERVE, clock)
+        self.hosted: set[bytes] = set()
         self.storage = PeerStorage(
             self.local,
             Spool(folder / "spool"),
@@ -56,7 +59,7 @@ class StorageNode:
             self.members,
             cache=self.cache,
             is_cut_off=lambda: self.cut_off,
-            reserve=DiskReserve(folder, RESERVE, clock),
+            hosted=AsyncMock(return_value=self.hosted),
             clock=clock,
         )
 

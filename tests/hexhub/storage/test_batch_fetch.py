@@ -9,6 +9,7 @@ import pytest
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import disk_reserve, peers
+from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.journal import Journal
 from tests.hexhub.storage.peer_nodes import RESERVE, storage_nodes
@@ -109,6 +110,7 @@ async def test_a_corrupt_object_does_not_hold_up_its_batch(nodes):
 @pytest.mark.parametrize("contents", [SMALL, [LARGE]], ids=["small", "large"])
 async def test_a_batch_stops_above_the_disk_reserve(nodes, leave_free, contents):
     await store(nodes[1], contents)
+    nodes[0].hosted.update(map(sha256, contents))
     leave_free(RESERVE + disk_reserve.HEADROOM + 1000)
     with pytest.raises(StorageFull):
         await fetch_batch(nodes[0], contents)
@@ -150,11 +152,28 @@ async def test_concurrent_claims_share_the_free_space(tmp_path, leave_free):
             await reserve.claim(60).__aenter__()
 
 
-async def test_a_mirrored_file_may_use_half_of_the_reserve(nodes, leave_free):
-    node = nodes[0]
-    leave_free(RESERVE // 2 - 1)
-    with pytest.raises(StorageFull):
-        await node.storage.keep(node.spooled(LARGE))
-    leave_free(RESERVE - 1)
-    await node.storage.keep(node.spooled(LARGE))
+async def test_caching_pauses_while_there_is_room_for_publishing(nodes, leave_free):
+    node, storage = nodes[0], nodes[0].storage
+    leave_free(RESERVE + 2 * disk_reserve.HEADROOM)
+    assert await is_caching_paused(storage)
+    with pytest.raises(StorageFull, match="caching is paused"):
+        await storage.keep(node.spooled(LARGE))
+    with pytest.raises(StorageFull, match="caching is paused"):
+        await storage.keep_many([node.spooled(SMALL[0])])
+    await storage.put(node.spooled(SMALL[1]))
+    leave_free(1 << 40)
+    assert not await is_caching_paused(storage)
+    await storage.keep(node.spooled(LARGE))
     assert node.holds(sha256(LARGE))
+
+
+async def test_a_nearly_full_voter_refuses_the_cached_file_of_a_replica(nodes, monkeypatch):
+    replica, little = nodes[0], RESERVE + 2 * disk_reserve.HEADROOM
+    replica.role = "replica"
+    monkeypatch.setattr(
+        disk_reserve, "free_bytes", lambda folder: 1 << 40 if folder == replica.folder else little
+    )
+    await replica.storage.keep(replica.spooled(LARGE))
+    assert not any(node.holds(sha256(LARGE)) for node in nodes)
+    await replica.storage.put(replica.spooled(LARGE))
+    assert all(node.holds(sha256(LARGE)) for node in nodes[1:])

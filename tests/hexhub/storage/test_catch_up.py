@@ -14,12 +14,14 @@ import pytest
 
 from cluster import Node, NodeSettings, Store, Transaction
 from hexhub.derived import table_scans
+from hexhub.derived.hosted_objects import HostedObjects
 from hexhub.domain.core import objects
 from hexhub.errors import StorageFull
 from hexhub.runtime.task_runner import TaskRunner
 from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill, disk_reserve
 from hexhub.storage.backfill import Backfill, Backlog
+from tests.hexhub.storage.maintenance import cache_file, publish
 from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 from tests.support.polling import eventually
 
@@ -188,6 +190,29 @@ async def test_a_full_disk_fails_the_task_until_space_is_freed(tmp_path):
         assert two.storage.behind == 1
         await task.step()
         assert two.holds(NAME)
+
+
+async def test_a_nearly_full_member_copies_only_the_hosted_objects(tmp_path):
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        objects = [one.spooled(bytes([number])) for number in range(12)]
+        for each in objects:
+            await one.storage.keep(each)
+            await store.transact(_point, each.checksum)
+        two.hosted.add(max(each.checksum for each in objects))
+        with (
+            patch.object(disk_reserve, "free_bytes", return_value=2 * disk_reserve.HEADROOM),
+            pytest.raises(StorageFull, match="caching is paused"),
+        ):
+            await _backfill(two, store).task().step()
+        assert {each.checksum for each in objects if two.holds(each.checksum)} == two.hosted
+
+
+async def test_the_hosted_objects_follow_the_releases(hub):
+    hosted = HostedObjects(hub.hub.store)
+    await cache_file(hub, CONTENT)
+    assert await hosted.read() == set()
+    body = await publish(hub, "acorn")
+    assert await hosted.read() == {hashlib.sha256(body).digest()}
 
 
 async def test_objects_requested_for_a_role_change_are_fetched_in_batches(tmp_path):

@@ -130,12 +130,10 @@ async def test_a_deleted_bucket_is_not_writable(storage):
 
 
 async def test_a_replica_at_its_disk_reserve_reads_from_the_bucket(proxy, spool, tmp_path):
-    cache, reserve = (
-        ReplicaCache(tmp_path / "cache", ManualClock()),
-        disk_reserve.DiskReserve(tmp_path, 1 << 60),
-    )
+    cache = ReplicaCache(tmp_path / "cache", ManualClock())
+    cache.reserve = disk_reserve.DiskReserve(tmp_path, 1 << 60)
     bucket = await S3Storage.connect(proxy[0])
-    storage = ReplicaBucketStorage(bucket, cache, spool, lambda: True, reserve)
+    storage = ReplicaBucketStorage(bucket, cache, spool, lambda: True)
     assert await read(storage, await put(storage, spool, b"content")) == b"content"
     assert await cache.is_empty()
     await storage.close()

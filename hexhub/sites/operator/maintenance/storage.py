@@ -21,6 +21,7 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
+from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import IntegrityReport
@@ -50,7 +51,7 @@ MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|
     pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
 STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
-    damaged: int, missing: int}"""
+    damaged: int, missing: int, caching_paused: bool}"""
 
 
 @routes.get("/storage", allow=READ)
@@ -109,7 +110,7 @@ async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> objec
 async def status(call: Call) -> object:
     """The owner of the storage, other writers, and known damage."""
     await call.hub.files.collector.ownership.refresh()
-    return _status(call.hub)
+    return await _status(call.hub)
 
 
 @routes.post("/storage/claim", allow=WRITE)
@@ -133,10 +134,10 @@ async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
         details = {"node": hub.node.settings.name, "displaced": names}
         await takeovers.record_claim(hub, operator_origin(call), "storage.claim", details)
         await ownership.claim(force=force)
-    return _status(hub) | {"claimed": not dry_run, "displaced": displaced}
+    return await _status(hub) | {"claimed": not dry_run, "displaced": displaced}
 
 
-def _status(hub: Hub) -> dict[str, object]:
+async def _status(hub: Hub) -> dict[str, object]:
     ownership = hub.files.collector.ownership
     return {
         "cluster": ownership.cluster,
@@ -150,6 +151,7 @@ def _status(hub: Hub) -> dict[str, object]:
         "halted": hub.files.collector.halted,
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,
+        "caching_paused": await is_caching_paused(hub.storage),
     }
 
 

@@ -10,7 +10,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.formatting import pluralize, size
-from hexhub.storage.backends import cache_usage, fetches_on_demand, layers_of
+from hexhub.storage.backends import cache_usage, fetches_on_demand, is_caching_paused, layers_of
 from hexhub.storage.probe import Step, probe
 from hexhub.tasks.jobs import Progress, Work
 
@@ -60,6 +60,7 @@ async def _page(call: Call, steps: list[Step] | None = None) -> Response:
         detachment=ownership.detachment,
         gc_disabled=None if ownership.state == "unknown" else ownership.problem,
         gc_halted=hub.files.collector.halted,
+        caching_paused=await is_caching_paused(hub.storage),
         cached=cached,
         steps=steps,
         failed=next((step for step in steps or () if step.error), None),
