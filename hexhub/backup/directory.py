@@ -22,6 +22,7 @@ from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import NotFound
 from hexhub.storage import ownership
 from hexhub.storage.fence import Destination
+from hexhub.storage.marker_files import NO_SPACE
 
 MEMBER = "member-"
 """Each voter that uses the directory has a marker. Paths do not reveal whether it is shared."""
@@ -144,6 +145,7 @@ class DirectorySchedule(Schedule):
         await self._check_ownership(folder, source)
         await guard.begin_backup(folder)
         await self._delete_leftovers(source.node)
+        await self._prune(folder, source)  # a lowered limit must free a full disk
         now = source.now()
         path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
         missing: list[bytes] = []
@@ -155,7 +157,13 @@ class DirectorySchedule(Schedule):
         )
         settings = source.node.settings
         reserve = Reserve(self.folder, settings.directory, settings.disk_reserve)
-        await write.to_file(path, _with_progress(pieces, progress), reserve)
+        try:
+            await write.to_file(path, _with_progress(pieces, progress), reserve)
+        except OSError as error:
+            if error.errno not in NO_SPACE:
+                raise
+            advice = f"lower HEXHUB_BACKUP_KEEP, or enlarge the volume of {self.folder}"
+            raise OSError(error.errno, f"{error.strerror}: {advice}") from error
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
             await run_in_thread(rename_durably, path, self.folder / name)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import secrets
 import stat
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -14,10 +13,11 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import TypeVar
 
-from cluster.files import rename_durably, sync_directory_if_possible
+from cluster.files import sync_directory_if_possible
 from hexhub.backup import PART, Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
 from hexhub.errors import HubError
+from hexhub.storage import marker_files
 
 MARKERS = ".hexhub-backup"
 EMPTY_BACKUP_BYTES_MAX = 1 << 20
@@ -103,17 +103,7 @@ class BackupFolder:
     def _write_marker(self, name: str, content: bytes) -> None:
         if not self._markers.is_dir():
             self._create_marker_directory()
-        temporary = self._markers / f"{secrets.token_hex(8)}.part"  # members may write at once
-        try:
-            with temporary.open("xb") as file:
-                with suppress(OSError):  # not every share has permissions
-                    os.fchmod(file.fileno(), 0o644)
-                file.write(content)
-                file.flush()
-                os.fsync(file.fileno())
-            rename_durably(temporary, self._markers / name)
-        finally:
-            temporary.unlink(missing_ok=True)
+        marker_files.write_marker(self._markers / name, content, 0o644)
 
     def _create_marker_directory(self) -> None:
         """Copy the backup directory's permissions: members may use it with different user IDs."""

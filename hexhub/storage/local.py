@@ -32,7 +32,7 @@ from cachetools import FIFOCache
 
 from cluster import DataInUse
 from hexhub.errors import NotFound
-from hexhub.storage import Spooled
+from hexhub.storage import Spooled, marker_files
 from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.disk_errors import translate_write_error
 from hexhub.storage.disk_reserve import DiskReserve, Purpose
@@ -466,10 +466,7 @@ class LocalStorage:
     def _write_marker(self, name: str, content: bytes) -> None:
         folder = self._folder / MARKERS
         folder.mkdir(exist_ok=True)
-        temporary = folder / f"{secrets.token_hex(8)}{PARTIAL}"  # several nodes may write at once
-        _write(temporary, content, os.O_EXCL | os.O_SYNC)
-        temporary.rename(folder / name)
-        sync_folder(folder)
+        marker_files.write_marker(folder / name, content, 0o600)
         sync_folder(self._folder)
 
     async def delete_marker(self, name: str) -> None:

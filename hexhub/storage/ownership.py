@@ -7,6 +7,7 @@ These markers are stored next to the objects or backups:
     writer-CLUSTER-copy   a second history of the owner, such as a clone, uses the destination
     fence                 the owner's fencing token (see fence.py)
     query-CLUSTER-NODE    a restored hub's query whether the owner runs (see owner_queries.py)
+    spare-NUMBER          not a marker, but space for one on a full volume (see marker_files.py)
 
 A cluster deletes only while it is the owner and the only writer. Two clusters that claim at the same
 moment therefore block each other, and no conditional write is needed (not every S3 server has one).
@@ -35,6 +36,7 @@ from hexhub.storage import owner_queries
 from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
 from hexhub.storage.local import LocalStorage
+from hexhub.storage.marker_files import OWNER as OWNER, WRITER
 from hexhub.storage.s3 import S3Storage
 
 if TYPE_CHECKING:
@@ -43,8 +45,6 @@ if TYPE_CHECKING:
 Backend: TypeAlias = "LocalStorage | S3Storage | CustomStorage"
 State: TypeAlias = Literal["owned", "empty", "shared", "foreign", "unclaimed", "stale", "unknown"]
 
-OWNER = "owner"
-WRITER = "writer-"
 COPY = "-copy"
 EMPTY_PREDECESSOR = "empty-predecessor"
 TOKEN_PAUSE_S = 1.0
@@ -548,8 +548,11 @@ def _require_attached(status: Status) -> None:
 
 
 async def _read(destination: Destination, name: str) -> Marker:
+    content = await destination.read_marker(name)
+    if content == b"" and name.startswith(WRITER):  # it was created on a full volume
+        return Marker(name.removeprefix(WRITER).removesuffix(COPY))
     try:
-        return msgspec.json.decode(await destination.read_marker(name) or b"", type=Marker)
+        return msgspec.json.decode(content or b"", type=Marker)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return Marker("unknown")  # an unreadable marker counts as another cluster's
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import subprocess
 from collections.abc import Iterator
@@ -81,3 +82,29 @@ def fill(folder: Path, leave: int) -> Path:
                 file.write(PIECE[:left])
             except OSError:
                 return path
+
+
+@contextmanager
+def ext4(folder: Path, megabytes: int) -> Iterator[Path]:
+    """Like `in_memory`, on a loop device. No blocks are reserved for root, who runs the tests."""
+    image = folder.with_suffix(".image")
+    folder.mkdir()
+    require("mkfs.ext4")
+    assert _done("mkfs.ext4", "-qF", "-m0", "-b4096", str(image), f"{megabytes}m")
+    if not _done("mount", "-o", "loop", str(image), str(folder)):
+        skip_or_fail("no loop device can be mounted here")
+    try:
+        yield folder
+    finally:
+        _done("umount", "-l", str(folder))
+
+
+def fill_completely(folder: Path) -> None:
+    """Fill a volume until not even a marker fits. A file system releases reservations at a sync."""
+    for number in itertools.count():
+        with fill(folder, 0).open("rb") as filler:
+            os.fsync(filler.fileno())
+        try:
+            (folder / f"filler-{number}").write_bytes(b"x")
+        except OSError:
+            return

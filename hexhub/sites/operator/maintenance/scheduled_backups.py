@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster import using_disk_reserve
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
@@ -66,9 +67,10 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     node = hub.node.settings.name
     details = {"about": node, "node": node}
-    await hub.store.transact(
-        audit.record, operator_origin(call), "backup.create", details, call.now
-    )
+    with using_disk_reserve():  # a backup prunes first, which can free this disk
+        await hub.store.transact(
+            audit.record, operator_origin(call), "backup.create", details, call.now
+        )
     result: dict[str, object] = {"location": schedule.location, "node": node}
     try:
         outcome = await schedule.run(hub.backup_source(), rescan=rescan)
