@@ -40,7 +40,7 @@ from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
-from hexhub.storage.s3 import Bucket, S3Storage
+from hexhub.storage.s3 import Bucket, ReadOnlyBucket, S3Storage
 from hexhub.storage.s3_diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.spool import Spool
 
@@ -76,6 +76,7 @@ async def open_bucket(config: Config, clock: Clock = SYSTEM_CLOCK) -> MemberBuck
     """Open the bucket and test its permissions. Raises CannotStart if it is misconfigured."""
     bucket = await MemberBucket.connect(bucket_of(config), clock)
     bucket.redirects = config.s3_redirect
+    bucket.probe_name += f"-{config.node_name}"
     try:
         await bucket.check()
         if not bucket.removes_for_good:
@@ -84,6 +85,8 @@ async def open_bucket(config: Config, clock: Clock = SYSTEM_CLOCK) -> MemberBuck
             structlog.get_logger().warning("the bucket is in another region", fix=REGION)
     except Unavailable as error:  # start anyway, and serve local data until it recovers
         structlog.get_logger().warning("the bucket is unavailable", reason=str(error))
+    except ReadOnlyBucket as error:  # a restore drill, or a write freeze
+        structlog.get_logger().warning("the bucket is read-only", reason=str(error))
     except BaseException:
         await bucket.close()
         raise

@@ -41,7 +41,7 @@ from hexhub.storage.s3_diagnosis import (
 )
 from hexhub.storage.s3_versions import erase_versions, is_delete_marker, reports_versioning
 
-__all__ = ["Archived", "Bucket", "S3Blob", "S3Storage"]
+__all__ = ["Archived", "Bucket", "ReadOnlyBucket", "S3Blob", "S3Storage"]
 
 T = TypeVar("T")
 
@@ -70,6 +70,10 @@ UNUSED_CHECKSUM = bytes(32)
 
 class Archived(Unavailable):
     """An object is in an archive storage class. The bucket itself is available."""
+
+
+class ReadOnlyBucket(CannotStart):
+    """The credentials can read the bucket, but not write to it."""
 
 
 class S3Blob:
@@ -127,6 +131,8 @@ class S3Storage:
         self._listing_due_at = 0.0
         self._uploads = asyncio.Semaphore(UPLOADS)
         self.bucket_name = bucket.name
+        self.probe_name = WRITE_PROBE
+        """Each member has its own: Google Cloud Storage allows one write per second and object."""
         self.may_sweep: Callable[[int], bool] = lambda applied: True
         """Whether garbage collection is safe for references read at a given log index."""
         self.redirects = False
@@ -182,6 +188,10 @@ class S3Storage:
             if self._error(error) is error:
                 raise
             reason = f"{self._diagnosis} ({self.last_error})"
+            is_denied = step == "write to" and self.last_error in ("403", "AccessDenied")
+            if is_denied and await self._is_readable():
+                self._write_failed = True
+                raise ReadOnlyBucket(f"cannot {step} {where}: {reason}") from None
             if self.last_error in PERMANENT_ERRORS:
                 raise CannotStart(f"cannot {step} {where}: {reason}") from None
             # Reads can succeed on a server that rejects every write, and on one that is not S3.
@@ -196,6 +206,13 @@ class S3Storage:
         elif await reports_versioning(self._client, self._bucket.name):
             # Google Cloud Storage has no delete markers, so `erase` leaves its versions.
             self.removes_for_good = False
+
+    async def _is_readable(self) -> bool:
+        try:
+            await self._check_listing()
+        except Exception:
+            return False
+        return True
 
     async def _check_listing(self) -> None:
         """Check that listing works, and that HEAD on a missing key returns 404 rather than 403."""
@@ -425,7 +442,7 @@ class S3Storage:
         """Return the names of the ownership markers."""
         prefix = self._marker_key("")
         names = [item["Key"].removeprefix(prefix) async for item in self._list(prefix)]
-        return [name for name in names if name != WRITE_PROBE]
+        return [name for name in names if not name.startswith(WRITE_PROBE)]
 
     async def read_marker(self, name: str) -> bytes | None:
         """Return an ownership marker's content, or None if it does not exist."""
@@ -504,7 +521,7 @@ class S3Storage:
         This does not affect `writable`, or a full bucket would make every idle member unready.
         """
         try:
-            await self._put_key(self._marker_key(WRITE_PROBE), b"hexhub")
+            await self._put_key(self._marker_key(self.probe_name), b"hexhub")
         except Exception as error:
             return str(self._diagnose(error))
         return ""
@@ -541,7 +558,7 @@ class S3Storage:
 
     async def _probe(self) -> None:
         if self._write_failed:  # a full or read-only bucket still answers reads
-            await self.write_marker(WRITE_PROBE, b"hexhub")
+            await self.write_marker(self.probe_name, b"hexhub")
             self._write_failed = self._listing_failed = False
             return
         if self.clock.monotonic() < self._listing_due_at and self.last_error is None:

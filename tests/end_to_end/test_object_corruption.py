@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 import subprocess
 from pathlib import Path
 
 from tests.end_to_end.restores import bucket as bucket
 from tests.hexhub.packages import package
+from tests.hexhub.storage.decay import decay
 from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
@@ -103,5 +105,20 @@ def test_a_single_node_reports_and_never_serves_a_corrupt_object_until_it_is_res
         assert node.request("GET", "/tarballs/one-1.0.0.tar").body == package("one")
         assert node.request("GET", "/health").json()["parts"]["storage"]["ok"]
         assert counted(node, "hexhub_storage_repaired_total") == 1
+    finally:
+        node.stop()
+
+
+def test_no_cached_response_serves_an_object_that_a_backup_found_corrupt(tmp_path: Path) -> None:
+    node, body = RunningNode(tmp_path, {}), package("one", text=os.urandom(400_000).hex())
+    try:
+        node.create_user("mara")
+        node.must_publish(body, node.create_key("mara", "api"))
+        for _ in range(3):
+            assert node.request("GET", "/tarballs/one-1.0.0.tar").body == body
+        decay(stored(node.environment["DATA_DIR"], body))
+        created = node.try_command("backup", "create", str(tmp_path / "b"), "--without-secrets")
+        assert created.code == 10
+        assert node.request("GET", "/tarballs/one-1.0.0.tar").status == 503
     finally:
         node.stop()

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.hexhub.packages import package
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
@@ -74,3 +75,27 @@ def test_a_wrong_region_is_named_by_the_log_and_doctor(minio, tmp_path):
         assert "fix: set AWS_REGION" in node.try_command("doctor").stdout
     finally:
         assert node.stop() == 0
+
+
+def test_a_drill_with_read_only_credentials_restores_and_serves_but_is_not_ready(minio, tmp_path):
+    archive = str(tmp_path / "tables.tar.gz")
+    node = RunningNode(tmp_path, minio.settings | {"S3_BUCKET_PATH": "drill"})
+    try:
+        node.create_user("mara")
+        key = node.create_key("mara", "api")
+        node.must_publish(package("one"), key)
+        node.command("backup", "create", archive, "--tables-only", "--without-secrets")
+        assert node.stop() == 0
+        node.environment |= minio.credentials_allowing("s3:GetObject", "s3:ListBucket")
+
+        node.command("backup", "restore", archive, "--replace")
+        node.restart()
+
+        assert node.request("GET", "/tarballs/one-1.0.0.tar").body == package("one")
+        node.command("storage", "verify", "--deep")
+        assert node.publish(package("two"), key).status == 503
+        assert node.request("GET", "/health/ready").status == 503
+        assert node.request("GET", "/health/read").status == 200
+        assert "s3:PutObject" in node.log_text()
+    finally:
+        node.kill()

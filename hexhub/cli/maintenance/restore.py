@@ -228,13 +228,13 @@ def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> No
 async def _check_destination(config: Config, backup: read.Summary) -> None:
     """Fail while the previous data is still in place, if the backup could not be written."""
     from hexhub.node import components
-    from hexhub.storage.s3 import S3Storage
+    from hexhub.storage.s3 import ReadOnlyBucket, S3Storage
 
     if config.storage_type != "local":
         bucket = await S3Storage.connect(components.bucket_of(config))
         try:
             await bucket.check()
-        except Unavailable:
+        except (Unavailable, ReadOnlyBucket):
             if not backup.header.tables_only:
                 raise
         finally:

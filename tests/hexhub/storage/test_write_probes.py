@@ -62,3 +62,12 @@ async def test_a_failed_local_write_counts_until_one_succeeds(tmp_path, monkeypa
         assert await probe() == ""
         assert not health_probes.is_storage_in_doubt(hub)
         assert not list(tmp_path.rglob(".write-probe-*"))
+
+
+async def test_the_probe_has_the_members_name_and_is_no_marker(tmp_path, s3_server):
+    async with hubs.running(tmp_path, **await bucket_settings(s3_server)) as running:
+        bucket = backend_of(running.hub.storage)
+        name = f"write-probe-{running.hub.node.settings.name}"
+        assert await bucket.probe_write() == ""
+        assert await bucket.read_marker(name)
+        assert name not in await bucket.list_markers()
