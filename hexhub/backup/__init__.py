@@ -19,6 +19,7 @@ from datetime import datetime
 import msgspec
 
 from hexhub.errors import HubError
+from hexhub.schema.empty_node import Contents, may_discard_backups
 
 FORMAT = 1
 HEADER, SECRET, MANIFEST = "header.json", "secret", "manifest.json"
@@ -68,11 +69,23 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     """The node's access settings by name. Releases before 0.4.0 did not record them."""
     has_manual_rules: bool = False
     """Whether the hub had package rules that HEXHUB_APPLY would not restore."""
+    has_keys: bool | None = None
+    """Whether the hub had API keys. Releases before 0.8.0 did not record this."""
+
+    def with_contents(self, contents: Contents) -> Header:
+        """Return the header with the facts that were read from its backup's tables."""
+        return msgspec.structs.replace(
+            self,
+            empty=not contents.has_releases,
+            has_keys=contents.has_keys,
+            has_manual_rules=contents.has_manual_rules,
+        )
 
     @property
     def is_dispensable(self) -> bool:
-        """Whether a new hub can serve in this one's place."""
-        return bool(self.empty) and not self.has_manual_rules
+        """See `may_discard_backups`."""
+        contents = Contents(not self.empty, bool(self.has_keys), self.has_manual_rules)
+        return may_discard_backups(contents)
 
 
 class FileSum(msgspec.Struct, frozen=True):

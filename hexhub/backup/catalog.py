@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from enum import IntEnum
 from pathlib import Path
 
 from hexhub.backup import Header
@@ -76,17 +77,49 @@ def parse_time(text: str) -> datetime:
     raise ValueError("must be a date and time, such as 2026-01-31T14:30Z or 2026-01-31T15:30+01:00")
 
 
+class _Use(IntEnum):
+    """The evidence that a hub is the real one. An operator may create a key on a replacement."""
+
+    NONE = 0
+    KEYS_OR_RULES = 1
+    RELEASES_OR_TAKEOVER = 2
+
+
+def _uses(headers: Mapping[Entry, Header | None]) -> dict[str, _Use]:
+    uses: dict[str, _Use] = {}
+    for header in filter(None, headers.values()):
+        use = _Use.RELEASES_OR_TAKEOVER
+        if header.empty and header.epoch <= FIRST_EPOCH:
+            use = _Use.NONE if header.is_dispensable else _Use.KEYS_OR_RULES
+        uses[header.cluster] = max(use, uses.get(header.cluster, use))
+    return uses
+
+
+def find_rival(headers: Mapping[Entry, Header | None], selected: Entry, owner: str) -> Entry | None:
+    """The newest backup of another hub that may be the real one, instead of the selected one's."""
+    uses, chosen = _uses(headers), headers[selected]
+    if chosen is None or uses[chosen.cluster] is _Use.RELEASES_OR_TAKEOVER:
+        return None
+    rivals = (
+        entry
+        for entry, header in headers.items()
+        if header and header.cluster != chosen.cluster
+        if uses[header.cluster] >= uses[chosen.cluster] or header.cluster == owner
+    )
+    return max(rivals, default=None)
+
+
 def order(headers: Mapping[Entry, Header | None], owner: str) -> list[Entry]:
     """Sort backups from the oldest data to the newest. An unreadable backup has no header.
 
     Clocks can be wrong, so the log index decides within one history. A restore or rollback starts
     another history with unrelated indexes: the owner's come last, and the others are in the order
-    of their takeovers and then of their clocks. A hub that never had a release and never took over
-    comes first: it may own the directory into which an operator copied the real backups.
+    of their takeovers and then of their clocks. Before all that, `_Use` decides: an unused hub may
+    own the directory into which an operator copied the real backups.
     """
     by_time = sorted(headers)
     latest = {header.cluster: each.at for each in by_time if (header := headers[each])}
-    real = {h.cluster for h in headers.values() if h and (not h.empty or h.epoch > FIRST_EPOCH)}
+    uses = _uses(headers)
     positions: dict[Entry, tuple[object, ...]] = {}
     highest: tuple[object, ...] = ()
     for entry in by_time:
@@ -94,7 +127,7 @@ def order(headers: Mapping[Entry, Header | None], owner: str) -> list[Entry]:
         position = highest
         if header := headers[entry]:
             cluster = header.cluster
-            history = (cluster in real, cluster == owner, header.epoch, latest[cluster], cluster)
+            history = (uses[cluster], cluster == owner, header.epoch, latest[cluster], cluster)
             position = (*history, header.applied)
         positions[entry], highest = position, max(highest, position)
     return sorted(by_time, key=positions.__getitem__)

@@ -102,7 +102,7 @@ class DirectorySchedule(Schedule):
         ours = {rule.cluster, *rule.replaced_clusters()}
         own = [each for each, h in headers.items() if h and h.cluster in ours]
         others = {each: h for each, h in headers.items() if each.size and each not in own}
-        has_releases = rule.has_releases()
+        has_releases = not rule.may_be_replacement()
         if own and has_releases:  # an unreadable file is no evidence of another hub
             others = {each: h for each, h in others.items() if h}
         if not others:

@@ -71,10 +71,17 @@ class BackupFolder:
         headers: dict[Entry, Header | None] = {}
         for entry in catalog.list_directory(self._path):
             try:
-                headers[entry] = _read_header(self._path / entry.name, entry.size or 0)
+                headers[entry] = read.read_header(self._path / entry.name)[0]
             except InvalidBackup:
                 if (self._path / entry.name).exists():  # otherwise it was just pruned
                     headers[entry] = None
+        is_contested = len({each.cluster for each in headers.values() if each}) > 1
+        for entry, header in headers.items():
+            if header and _lacks_contents(header, entry.size or 0, is_contested=is_contested):
+                with suppress(HubError):
+                    headers[entry] = _inspect(
+                        self._path / entry.name, header.cluster, header.applied
+                    )
         return headers
 
     async def is_empty(self) -> bool:
@@ -121,15 +128,15 @@ class BackupFolder:
         await run_in_thread(partial((self._markers / name).unlink, missing_ok=True))
 
 
-def _read_header(path: Path, size: int) -> Header:
-    header = read.read_header(path)[0]
-    if header.empty is None and size <= EMPTY_BACKUP_BYTES_MAX:
-        with suppress(HubError):
-            return _inspect(path, header.cluster, header.applied)
-    return header
+def _lacks_contents(header: Header, size: int, *, is_contested: bool) -> bool:
+    """Whether to unpack an older backup's tables. Large ones matter only beside another hub's."""
+    is_small = size <= EMPTY_BACKUP_BYTES_MAX
+    if header.empty is None:
+        return is_small
+    return header.has_keys is None and header.is_dispensable and (is_small or is_contested)
 
 
 @lru_cache(maxsize=1024)
 def _inspect(path: Path, cluster: str, applied: int) -> Header:
     """Complete a header from the backup's tables. `cluster` and `applied` are the cache key."""
-    return read.verify(path).header
+    return read.complete_header(path)

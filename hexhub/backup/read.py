@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import gzip
 import hashlib
+import shutil
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from itertools import takewhile
 from pathlib import Path
 from typing import IO, TypeVar
 
@@ -126,7 +128,7 @@ def verify(
         with table_check.open_tables(folder, backup.header) as view:
             if inspect is not None:
                 inspect(view)
-            header = msgspec.structs.replace(backup.header, empty=not empty_node.has_releases(view))
+            header = backup.header.with_contents(empty_node.read_contents(view))
             return replace(backup, summary=replace(backup.summary.classify(view), header=header))
 
 
@@ -226,6 +228,23 @@ def read_header(path: Path) -> tuple[Header, bytes | None]:
             else:
                 break
     raise InvalidBackup(f"{path} is not a backup")
+
+
+def complete_header(path: Path) -> Header:
+    """Read the facts that an older header lacks from the tables, which precede the objects.
+
+    Raises like `verify`.
+    """
+    header = read_header(path)[0]
+    with table_check.scratch_directory() as folder:
+        with _open_archive(path) as archive:
+            for info in takewhile(lambda each: not each.name.startswith(OBJECTS), archive):
+                is_table = info.name.startswith(TABLES) and MEMBER.fullmatch(info.name)
+                if is_table and info.isreg() and (source := archive.extractfile(info)):
+                    with (folder / info.name.removeprefix(TABLES)).open("wb") as target:
+                        shutil.copyfileobj(source, target)
+        with table_check.open_tables(folder, header) as view:
+            return header.with_contents(empty_node.read_contents(view))
 
 
 def verify_root_secret(header: Header, root: bytes) -> None:

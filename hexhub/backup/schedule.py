@@ -80,7 +80,7 @@ class Schedule(ABC):
 
     @abstractmethod
     async def has_only_empty_hubs(self) -> bool:
-        """Whether every backup at the destination is that of a hub without releases or own rules."""
+        """Whether every backup at the destination is that of a hub without releases, keys or rules."""
 
     @abstractmethod
     async def _is_due(self, source: Source) -> bool: ...

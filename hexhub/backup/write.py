@@ -37,12 +37,11 @@ from hexhub.backup.reserve import Reserve
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
-from hexhub.domain.core.managed_items import get_managed
 from hexhub.errors import HubError, StateConflict, Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.health import membership
 from hexhub.runtime.task_runner import for_each
-from hexhub.schema import AppliedFile, Rule, empty_node, schema
+from hexhub.schema import empty_node, schema
 from hexhub.storage import Blob, Storage, ledger
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DETACHED_ADVICE
@@ -243,6 +242,7 @@ def build_header(
     # The signing key may have been rotated since the backup began.
     if pem := encryption.decrypt(source.root, settings.SIGNING_KEY, keys[settings.SIGNING_KEY]):
         fingerprint = signing_key.fingerprint(signing_key.load_private_key(pem, known=True))
+    contents = empty_node.read_contents(view)
     return Header(
         format=FORMAT,
         version=__version__,
@@ -256,9 +256,10 @@ def build_header(
         tables_only=tables_only,
         keys=keys,
         epoch=ledger.backup_epoch(view, status.cluster),
-        empty=not empty_node.has_releases(view),
+        empty=not contents.has_releases,
         access=source.access(),
-        has_manual_rules=_has_manual_rules(view),
+        has_manual_rules=contents.has_manual_rules,
+        has_keys=contents.has_keys,
     )
 
 
@@ -325,12 +326,3 @@ async def to_file(path: Path, pieces: AsyncIterator[bytes], reserve: Reserve | N
             await asyncio.wait_for(asyncio.shield(run_in_thread(file.discard)), DISCARD_WAIT_S)
         raise
     return size
-
-
-def _has_manual_rules(view: View) -> bool:
-    """Only HEXHUB_APPLY records its file, and only that file is applied to a new hub."""
-    is_automatic = next(view.scan(AppliedFile), None) is not None
-    return any(
-        not (is_automatic and get_managed(view, "rule", (row.repository, row.id)))
-        for row in view.scan(Rule)
-    )

@@ -140,7 +140,9 @@ class ClusterSettings:
         if self._stored or not (node.settings.clustering and node.leading):
             return False
         with node.store.view() as view:
-            return len(node.voters()) < node.settings.expect and empty_node.is_unused(view)
+            return len(node.voters()) < node.settings.expect and empty_node.may_join_automatically(
+                view
+            )
 
     def _unpublished_voters(self) -> list[str]:
         published = self.published()

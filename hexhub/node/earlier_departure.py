@@ -15,7 +15,7 @@ def record(node: Node) -> None:
         return
     alone = len(node.members()) == 1
     with node.store.view() as view:
-        used = empty_node.has_client_data(view)
+        used = not empty_node.may_stop_serving(view)
     try:
         if alone:
             # The files that it cached in its old cluster's storage do not make it the owner.

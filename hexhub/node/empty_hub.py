@@ -28,7 +28,7 @@ async def join_restored_hub(hub: Hub) -> None:
     if hub.state.suspension or not _may_discard_tables(hub):
         return
     with hub.store.view() as view:
-        unused = empty_node.is_blank(view)
+        unused = empty_node.may_join_unconfirmed(view)
     # Settings create accounts in an empty hub too, but a hub that only mirrors is in real use.
     replaceable = unused or takeovers.location_to_restore(hub) is not None
     # With CLUSTER_JOIN alone, discovery was not chosen, and may find an unrelated hub.
@@ -45,4 +45,4 @@ async def join_restored_hub(hub: Hub) -> None:
 
 def _may_discard_tables(hub: Hub) -> bool:
     with hub.store.view() as view:
-        return not (empty_node.has_releases(view) or copied_tables.is_copy(hub.node))
+        return empty_node.may_be_replacement(view) and not copied_tables.is_copy(hub.node)

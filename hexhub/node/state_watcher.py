@@ -62,7 +62,7 @@ class StateWatcher:
 
     def _report(self) -> bytes:
         with self._hub.store.view() as view:
-            is_in_use = self._state.is_active and not empty_node.is_blank(view)
+            is_in_use = self._state.is_active and not empty_node.may_join_unconfirmed(view)
             taken_over_at = copied_hubs.taken_over_at(view, self._state.cluster)
         return msgspec.msgpack.encode(HubAnnouncement(is_in_use, taken_over_at))
 
@@ -190,12 +190,12 @@ class StateWatcher:
 
     def _is_unused(self) -> bool:
         with self._hub.store.view() as view:
-            is_unused = empty_node.is_unused(view)
+            is_unused = empty_node.may_join_automatically(view)
         return is_unused and self._began_by_default()
 
     def _may_have_lost_volume(self) -> bool:
-        has_releases = self._hub.files.collector.ownership.rule.has_releases()
-        return not has_releases and self._is_alone() and self._began_by_default()
+        rule = self._hub.files.collector.ownership.rule
+        return rule.may_be_replacement() and self._is_alone() and self._began_by_default()
 
     def _is_unused_and_alone(self) -> bool:
         return self._is_alone() and self._is_unused()
@@ -234,7 +234,7 @@ class StateWatcher:
         if location not in self._state.unchecked_locations or not self._is_alone():
             return self._is_unused()
         with self._hub.store.view() as view:
-            return not empty_node.has_client_data(view) and self._began_by_default()
+            return empty_node.may_stop_serving(view) and self._began_by_default()
 
     async def _join(self) -> None:
         evidence = self._state.evidence

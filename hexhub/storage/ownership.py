@@ -143,10 +143,10 @@ class Rule:
         """Whether this node still belongs to the cluster."""
         return membership.is_member(self.node)
 
-    def has_releases(self) -> bool:
-        """Whether the hub hosts a release."""
+    def may_be_replacement(self) -> bool:
+        """See `empty_node.may_be_replacement`."""
         with self.node.store.view() as view:
-            return empty_node.has_releases(view)
+            return empty_node.may_be_replacement(view)
 
     def replaced_clusters(self) -> set[str]:
         """The clusters whose data this one has inherited."""
@@ -179,8 +179,8 @@ class Rule:
             if status.state != "stale" and self.is_member() and self.node.status().quorum:
                 await owner_queries.respond(destination, names)
         self.fence.finish_first_check()
-        if status.state in ("foreign", "unclaimed", "stale") and not is_copy:
-            lost = not self.has_releases() and not await destination.is_empty()
+        if status.state in ("foreign", "unclaimed") and not is_copy:
+            lost = self.may_be_replacement() and not await destination.is_empty()
             return replace(status, needs_restore=lost)
         return status
 
@@ -470,7 +470,9 @@ class Ownership:
         It may still store objects until it closes, so its markers are replaced after the restart.
         """
         await asyncio.to_thread(self._tenant.set_predecessor, self.cluster)
-        if not self.rule.has_releases():  # its backups are worthless, so they may expire
+        with self.rule.node.store.view() as view:
+            contents = empty_node.read_contents(view)
+        if empty_node.may_discard_backups(contents):
             directory = self.rule.node.settings.directory
             await asyncio.to_thread(markers.write, directory, EMPTY_PREDECESSOR, self.cluster)
 

@@ -72,7 +72,8 @@ class Selection:
     async def _choose(
         self, source: BackupBucket | BackupFolder, *, include_incomplete: bool
     ) -> str:
-        entries = catalog.order(await source.read_headers(), await ownership.read_owner(source))
+        headers, owner = await source.read_headers(), await ownership.read_owner(source)
+        entries = catalog.order(headers, owner)
         entry, skipped = catalog.select(entries, self.at, include_incomplete=include_incomplete)
         if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
             raise Failed(
@@ -84,6 +85,13 @@ class Selection:
             click.echo(
                 f"hexhub: using {entry.name}; newer incomplete backups skipped: {skipped}. "
                 "Add --include-incomplete to use the newest one.",
+                err=True,
+            )
+        if rival := catalog.find_rival(headers, entry, owner):
+            click.echo(
+                f"warning: using {entry.name}, whose hub had no releases. {rival.name} is from "
+                "another hub: if your clients use another fingerprint, select that backup by its "
+                "file name or with --at",
                 err=True,
             )
         return entry.name

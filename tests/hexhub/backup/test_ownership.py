@@ -26,6 +26,7 @@ from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage.maintenance import (
     backdate,
+    cache_file,
     doctor,
     path_of,
     plant,
@@ -154,6 +155,77 @@ async def test_backups_that_were_copied_into_the_directory_of_an_empty_hub_are_r
         for _ in range(3):
             await site.back_up(node)
     assert await site.restore("new") == name
+
+
+async def add_data(node, kind):
+    if kind == "key":
+        await node.hub.user("mara")
+    elif kind == "rule":
+        assert (await node("rules", "deny", "evil")).code == 0
+    elif kind == "release":
+        await publish(node.hub, "acorn")
+    else:
+        await cache_file(node.hub, b"cached")
+
+
+@pytest.mark.parametrize(
+    ("lost", "replacement", "is_older"),
+    [
+        ("key", "file", False),
+        ("key", "file", True),
+        ("rule", "file", False),
+        ("release", "key", False),
+    ],
+)
+async def test_restore_prefers_the_lost_hub_to_its_replacement(
+    site, monkeypatch, lost, replacement, is_older
+):
+    if is_older:
+        monkeypatch.setattr("hexhub.backup.write.Header", lambda has_keys, **rest: Header(**rest))
+        monkeypatch.setattr("hexhub.backup.folder.EMPTY_BACKUP_BYTES_MAX", 0)
+    real, _ = await back_up_two_hubs(site, lost, replacement)
+    assert read.read_header(site.backups / real)[0].empty == (lost != "release")
+    assert await site.restore("new", "--dry-run") == real
+
+
+async def test_restore_warns_if_either_hub_may_be_the_real_one(site):
+    real, unused = await back_up_two_hubs(site, "file", "file")
+    environ = site.settings | {"DATA_DIR": str(site.folder / "new")}
+    words = ("backup", "restore", str(site.backups), "--dry-run")
+    output = await asyncio.to_thread(run, *words, environ=environ)
+    assert f"warning: using {unused}, whose hub had no releases. {real} is" in output.err
+
+
+async def back_up_two_hubs(site, lost, replacement):
+    async with site.start("lost") as node:
+        await add_data(node, lost)
+        real = await site.back_up(node)
+    offsite = site.backups.rename(site.folder / "offsite")
+    async with site.start("replacement") as node:
+        await add_data(node, replacement)
+        own = await site.back_up(node)
+    shutil.copy(offsite / real, site.backups)
+    return real, own
+
+
+async def test_a_rolled_back_mirror_takes_over_its_own_locations(site):
+    async with site.start("hub") as node:
+        await add_data(node, "file")
+    site.copy("hub", "snapshot")
+    async with site.start("hub") as node:
+        await site.assert_owner(node)
+    async with site.start("snapshot") as node:
+        assert "another hub" not in await doctor(node)
+        await site.assert_blocked(node)
+        assert (await node("takeover")).code == 0
+        await site.assert_owner(node)
+
+
+async def test_the_backups_of_a_mirror_with_keys_do_not_expire_when_it_joins(site):
+    async with site.start("joining") as node:
+        await add_data(node, "key")
+        await node.hub.hub.files.collector.ownership.dissolve()
+    assert not (node.data_dir / "cluster" / EMPTY_PREDECESSOR).exists()
 
 
 async def test_force_lets_an_empty_hub_start_over(site):

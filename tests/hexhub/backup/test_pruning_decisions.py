@@ -21,7 +21,9 @@ A, B = b"a" * 32, b"b" * 32
 
 
 def header(cluster="ours", applied=1, *, empty=False, epoch=catalog.FIRST_EPOCH):
-    return SimpleNamespace(cluster=cluster, applied=applied, empty=empty, epoch=epoch)
+    return SimpleNamespace(
+        cluster=cluster, applied=applied, empty=empty, is_dispensable=empty, epoch=epoch
+    )
 
 
 def entry(day, *, complete=True, size=1):
@@ -74,7 +76,7 @@ async def test_an_unmarked_directory_is_adopted_only_if_its_backups_match_the_hu
     found = {entry(day): each for day, each in enumerate(headers)} | {entry(9, size=0): None}
     place = Directory(tmp_path, monkeypatch, found)
     for has_releases, expected in ((True, with_releases), (False, without_releases)):
-        place.guard.rule.has_releases.return_value = has_releases
+        place.guard.rule.may_be_replacement.return_value = not has_releases
         assert await place.schedule._is_ours(place.source) == expected, has_releases
 
 

@@ -125,7 +125,7 @@ async def test_a_node_is_blank_until_a_user_is_created(hub: TestHub) -> None:
     def is_blank() -> bool:
         view: View
         with hub.hub.store.view() as view:
-            return empty_node.is_blank(view)
+            return empty_node.may_join_unconfirmed(view)
 
     assert is_blank()
     await hub.user("ada")

@@ -71,7 +71,7 @@ def _read(directory: Path) -> tuple[str, bool, bool]:
         members = members_on_disk(directory)
         name = markers.read(directory, markers.NAME) or members[0]  # a restore writes no marker
         with view_unchanged(directory, schema) as view:
-            return name, members != (name,), empty_node.is_blank(view)
+            return name, members != (name,), empty_node.may_join_unconfirmed(view)
     finally:
         restore_ownership(directory)  # of a new lock file
 
@@ -102,7 +102,10 @@ def set_aside_if_outdated(config: Config) -> Path | None:
     """
     directory = config.data_dir / "cluster"
     with _reading(directory), view_unchanged(directory, schema) as view:
-        is_unused, key = empty_node.is_unused(view), settings.get(view, settings.HASHING_KEY)
+        is_unused, key = (
+            empty_node.may_join_automatically(view),
+            settings.get(view, settings.HASHING_KEY),
+        )
     if not (is_unused and _is_other_secret(config, key)):
         return None
     target = Path(tempfile.mkdtemp(prefix="unjoined-", dir=config.data_dir))

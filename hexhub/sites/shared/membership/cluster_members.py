@@ -128,7 +128,7 @@ async def join(
     if discard is not None and discard != me:
         raise Invalid({"discard": f"this node is {me}, and only its data can be discarded here"})
     with hub.store.view() as view:
-        is_blank = empty_node.is_blank(view)
+        is_blank = empty_node.may_join_unconfirmed(view)
     if not is_blank and discard != me:
         raise StateConflict(
             f"{me} holds accounts, keys, organizations or packages, and joining deletes them: "
