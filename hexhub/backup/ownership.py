@@ -8,11 +8,11 @@ from cluster import Node
 from hexhub.backup import copied_tables
 from hexhub.clock import Clock
 from hexhub.errors import StateConflict
-from hexhub.storage import ownership
+from hexhub.storage import location_state, ownership
 from hexhub.storage.fence import Destination
 from hexhub.storage.ownership import Marker, Rule, Status
 
-DESTINATION = "the backup destination"
+DESTINATION = location_state.NAMES["backups"]
 
 
 class NotOwner(StateConflict):
@@ -26,21 +26,12 @@ def is_suspended(status: Status) -> bool:
 
 def describe_problem(status: Status) -> str | None:
     """Why this cluster must not write to the destination, or None."""
+    state, reason, command = location_state.present(status, "backups")
     if status.needs_restore:
-        return f"{ownership.describe_empty_hub(DESTINATION)}. {ownership.RESTORE_ADVICE}"
-    if status.state == "unknown":
-        return f"the owner of {DESTINATION} cannot be verified without a leader"
-    reason = {
-        "foreign": f"belongs to {status.owner}",
-        "shared": f"is also used by {', '.join(map(str, status.other_writers))}"
-        + (", a copy of this hub" if status.diverged else ""),
-        "stale": "was used with newer or different data, so this hub is a stale copy",
-        "unclaimed": "holds backups but has no owner",
-    }.get(status.state)
-    return reason and (
-        f"{DESTINATION} {reason}. If no other hub uses it, run `hexhub takeover` or "
-        "`hexhub backup claim`; otherwise change HEXHUB_BACKUP_DIR"
-    )
+        return f"{reason}. {ownership.RESTORE_ADVICE}"
+    if state == "needs_takeover":
+        return f"{reason}. If no other hub uses it, run `{command}`; otherwise change HEXHUB_BACKUP_DIR"
+    return None if state == "owned" else reason
 
 
 class BackupOwnership:

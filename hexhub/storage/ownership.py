@@ -385,8 +385,8 @@ class Ownership:
             )
         if status.problem:
             raise DeletionRefused(
-                f"objects cannot be deleted: {status.problem}. If no other hub uses this storage, "
-                "run `hexhub storage claim`."
+                f"objects cannot be deleted: {status.problem}. If no other hub uses this storage "
+                "or the backup destination, run `hexhub takeover`."
             )
 
     async def refresh(self, *, writing: bool = False) -> Status:

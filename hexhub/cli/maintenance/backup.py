@@ -23,6 +23,7 @@ from hexhub.cli.common import progress, transfers
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.cli.framework import deleting, input_files
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.maintenance.backup_locations import (
@@ -149,8 +150,10 @@ def create(
 def _warn_about_omitted(value: dict[str, Any]) -> None:
     if value["omitted"]:
         click.echo(
-            f"warning: cached mirror files that this backup lacks: {len(value['omitted'])}. "
-            "On the running hub, `hexhub storage verify --repair` downloads them again",
+            with_hub(
+                f"warning: cached mirror files that this backup lacks: {len(value['omitted'])}. "
+                "On the running hub, `hexhub storage verify --repair` downloads them again"
+            ),
             err=True,
         )
 

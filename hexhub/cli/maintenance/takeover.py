@@ -8,9 +8,11 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import deleting
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 
 QUESTION = "Unreferenced objects will be deleted, and earlier backups will expire. Take over?"
+LABELS = {"needs_takeover": "needs a takeover"}
 ROUTES = {"storage": "/storage/claim", "backups": "/backups/claim"}
 
 
@@ -64,8 +66,12 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
 
 def _describe(name: str, status: dict[str, Any]) -> str:
     others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in status["displaced"])
-    state = status["ownership"] + (f"; {status['problem']}" if status.get("detached") else "")
-    return f"{name}: {state}" + (f"; used by {others}" if others else "")
-
-
-COMMANDS = (takeover,)
+    if "state" in status:
+        state = f"{LABELS.get(status['state'], status['state'])} ({status['reason']})"
+    else:  # a hub before 0.8.0
+        state = status["ownership"] + (f"; {status['problem']}" if status.get("detached") else "")
+    return (
+        f"{name}: {state}"
+        + (f"; used by {others}" if others not in state else "")
+        + (with_hub(f"; next step: `{status['command']}`") if status.get("command") else "")
+    )

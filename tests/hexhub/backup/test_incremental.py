@@ -74,7 +74,7 @@ async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
         assert copy.hub.hub.backups.failures == 1
         assert (await copy("backup", "claim", "--dry-run")).code == 0
         assert (await copy("backup", "run")).code == 5
-        assert "hexhub backup claim" in await doctor(copy)
+        assert "hexhub takeover" in await doctor(copy)
         assert copy.hub.hub.backups.last is None
         assert await site.keys() == before
 

@@ -23,6 +23,7 @@ from hexhub.storage import ledger
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.ownership import EMPTY_PREDECESSOR
 from tests.hexhub.backup.command_support import SECRET, printed_json
+from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage.maintenance import (
     backdate,
@@ -240,7 +241,14 @@ async def test_one_takeover_resumes_collection_and_backups_after_a_restore(site)
     await create_hub(site)
     await site.restore("new")
     async with site.start("new") as node:
-        assert "storage: foreign" in (await node("takeover", "--dry-run")).out
+        assert "storage: needs a takeover" in (await node("takeover", "--dry-run")).out
+        for each in printed_json(await node("takeover", "--dry-run", "--json")).values():
+            assert (each["ownership"], each["state"]) == ("foreign", "needs_takeover")
+        await node.hub.user("root", password="correct horse battery", admin=True)
+        browser = Browser(node.hub)
+        await browser.sign_in("root", "correct horse battery")
+        for page in ("/admin/storage", "/admin/backups"):
+            assert "hexhub takeover" in (await browser.get(page)).text
         await site.assert_blocked(node)
         assert (await node("takeover", "--yes")).code == 0
         await site.assert_owner(node)

@@ -44,7 +44,7 @@ async def assert_deletes_nothing(node, folder, *, empty=False):
     backdate(folder)
     before = set(folder.glob("??/*"))
     refused = await node("storage", "sweep")
-    advice = "hexhub backup restore" if empty else "hexhub storage claim"
+    advice = "hexhub backup restore" if empty else "hexhub takeover"
     assert (refused.code, advice in refused.err) == (5, True), refused
     assert "0 would be deleted" in (await node("storage", "sweep", "--dry-run")).out
     await run_task(node.hub, "storage_sweep")

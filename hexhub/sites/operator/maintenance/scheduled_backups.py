@@ -14,6 +14,7 @@ from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.operations import takeovers
+from hexhub.storage import location_state
 from hexhub.storage.ownership import require_claimable
 
 routes = Routes(operator_pipeline)
@@ -23,7 +24,8 @@ routes = Routes(operator_pipeline)
 @Spec(
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
     created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
-    latest_result: object|null, latest_node: str|null, tables_only: bool}"""
+    latest_result: object|null, latest_node: str|null, tables_only: bool,
+    state: str, reason: str, command: str|null}"""
 )
 async def list_backups(call: Call) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
@@ -36,9 +38,11 @@ async def list_backups(call: Call) -> object:
     except OSError as error:
         raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
     try:
-        problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+        status = await schedule.read_ownership(hub.backup_source())
+        problem, state = describe_problem(status), location_state.present(status, "backups")
     except OSError as error:  # a full or read-only directory can still be listed
         problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
+        state = location_state.inaccessible(problem)
     with hub.store.view() as view:
         if schedule.incremental and not problem:
             try:  # an older leader treats the URL as a directory, and reports success
@@ -51,6 +55,7 @@ async def list_backups(call: Call) -> object:
         "interval_seconds": int(schedule.every.total_seconds()),
         "backups": [entry.as_json() for entry in reversed(entries)],
         "problem": problem,
+        **state._asdict(),
         "latest_result": outcomes[latest_node] if latest_node else None,
         "latest_node": latest_node,
         "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,
@@ -89,7 +94,7 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
 @routes.post("/backups/claim", allow=WRITE)
 @Spec(
     returns="""{location: str, cluster: str, claimed: bool, displaced: [object], ownership: str,
-    needs_restore: bool}"""
+    needs_restore: bool, state: str, reason: str, command: str|null}"""
 )
 async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
     """Make this cluster the owner of its backup destination, and report the displaced clusters.
@@ -120,5 +125,6 @@ async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
         "claimed": not dry_run,
         "displaced": displaced,
         "ownership": before.state,
+        **location_state.present(before, "backups")._asdict(),
         "needs_restore": before.needs_restore,
     }

@@ -21,6 +21,7 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
+from hexhub.storage import location_state
 from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
@@ -51,7 +52,7 @@ MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|
     pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
 STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
-    damaged: int, missing: int, caching_paused: bool}"""
+    damaged: int, missing: int, caching_paused: bool, state: str, reason: str, command: str|null}"""
 
 
 @routes.get("/storage", allow=READ)
@@ -142,6 +143,7 @@ async def _status(hub: Hub) -> dict[str, object]:
     return {
         "cluster": ownership.cluster,
         "ownership": ownership.status.state,
+        **location_state.present(ownership.status, "storage")._asdict(),
         "owner": ownership.status.owner,
         "other_writers": ownership.status.other_writers,
         "problem": ownership.status.problem,

@@ -9,7 +9,6 @@ from aiohttp.web import StreamResponse
 from hexhub.backup import InvalidBackup
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.folder import run_in_thread
-from hexhub.backup.ownership import describe_problem
 from hexhub.backup.schedule import Schedule, require_schedule
 from hexhub.domain.core import audit
 from hexhub.domain.operations import backups
@@ -22,6 +21,7 @@ from hexhub.runtime.task_runner import describe
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.storage import location_state
 from hexhub.storage.spool import file_chunks
 from hexhub.tasks.jobs import Progress, Work
 
@@ -37,16 +37,17 @@ routes = Routes(pipeline.administration)
 async def show(call: Call) -> StreamResponse:
     """List this node's backups, newest first, and the latest result on each node."""
     hub, schedule = call.hub, call.hub.backups
-    files, problem = [], None
+    files, location = [], None
     try:
         async with asyncio.timeout(hub.timings.backup_listing_s):
             files = await schedule.entries() if schedule else []
             if schedule:
-                problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+                ownership = await schedule.read_ownership(hub.backup_source())
+                location = location_state.present(ownership, "backups")
     except TimeoutError:
-        problem = "the backup destination did not respond in time"
+        location = location_state.inaccessible("the backup destination did not respond in time")
     except (HubError, OSError) as error:
-        problem = describe(error)
+        location = location_state.inaccessible(describe(error))
     with hub.store.view() as view:
         outcomes = sorted(backups.outcomes(view).items())
     status = hub.node.status()
@@ -57,7 +58,7 @@ async def show(call: Call) -> StreamResponse:
         files=files[::-1][: LISTED_MAX if schedule and schedule.incremental else None],
         total=len(files),
         tables_only=isinstance(schedule, DirectorySchedule) and schedule.tables_only,
-        problem=problem,
+        location=location,
         outcomes=outcomes,
         node=status.node,
         leader=status.leader,

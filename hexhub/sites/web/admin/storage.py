@@ -10,6 +10,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.storage import location_state
 from hexhub.storage.backends import cache_usage, fetches_on_demand, is_caching_paused, layers_of
 from hexhub.storage.probe import Step, probe
 from hexhub.tasks.jobs import Progress, Work
@@ -57,8 +58,8 @@ async def _page(call: Call, steps: list[Step] | None = None) -> Response:
         free=status.disk_free,
         damaged=hub.storage.damaged,
         behind=hub.storage.behind,
-        detachment=ownership.detachment,
-        gc_disabled=None if ownership.state == "unknown" else ownership.problem,
+        detached=ownership.detached,
+        location=location_state.present(ownership, "storage"),
         gc_halted=hub.files.collector.halted,
         caching_paused=await is_caching_paused(hub.storage),
         cached=cached,
