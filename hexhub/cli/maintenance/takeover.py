@@ -75,3 +75,6 @@ def _describe(name: str, status: dict[str, Any]) -> str:
         + (f"; used by {others}" if others not in state else "")
         + (with_hub(f"; next step: `{status['command']}`") if status.get("command") else "")
     )
+
+
+COMMANDS = (takeover,)
