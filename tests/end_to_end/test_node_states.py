@@ -7,8 +7,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from hexhub.backup.read import read_header
 from tests.hexhub.packages import package
 from tests.ports import free_ports
+from tests.support import hex_upstream
+from tests.support.issuer import issuing_beside as on_thread
 from tests.support.members import SECRET, MemberNode, Members
 from tests.support.node import ROOT
 from tests.support.polling import until
@@ -188,6 +191,40 @@ def test_a_node_that_lost_its_volume_is_unjoined_when_its_peers_return(site):
     nodes[0].start()
     wait_for_state(third, "unjoined")
     assert statuses(third) == [503] * 3
+
+
+def test_a_replacement_with_data_from_its_settings_claims_nothing_and_rejoins(site):
+    backups, file = site.folder / "backups", site.folder / "hub.yaml"
+    file.write_text("rules: [deny evil]")
+    shared = {
+        "CLUSTER_NODES": ",".join(map(site.address, NAMES)),
+        "HEXHUB_BACKUP_DIR": str(backups),
+    }
+    first, second, lost = site.cluster(**shared)
+    first.command("backup", "run")
+    owner = (backups / ".hexhub-backup/owner").read_bytes()
+    for node in (first, second, lost):
+        node.kill()
+    with on_thread(hex_upstream.serving) as upstream:
+        upstream.publish("jason", "1.0.0")
+        own = {name.upper(): value for name, value in upstream.settings(site.folder).items()}
+        own |= {"HEXHUB_APPLY": str(file), "HEXHUB_BACKUP_DIR": str(site.folder / "own")}
+        third = site.start("hub3", HEXHUB_ADMIN_USER="root", **ADMIN, **shared | own)
+        until(lambda: "evil" in third.command("rules", "list"), "the file is applied")
+        assert third.request("GET", "/tarballs/jason-1.0.0.tar").status == 200
+        header, _ = read_header(site.folder / "own" / third.operator("POST", "/backups")["name"])
+        assert (header.empty, header.is_dispensable) == (True, True)
+
+    third.environment |= shared | {"UPSTREAM_ENABLED": "false"}
+    restart(third)
+    assert third.try_command("backup", "run").code == third.try_command("takeover").code == 5
+    first.start()
+    second.start()
+    wait_for_state(third, "unjoined")
+    until(lambda: first.try_command("cluster", "remove", "hub3").code == 0, "the removal")
+    third.command("cluster", "join", site.address("hub1"), "--force", "--discard", "hub3")
+    assert_one_hub(site, [first, second, third], "oak")
+    assert (backups / ".hexhub-backup/owner").read_bytes() == owner
 
 
 def test_an_empty_node_becomes_a_hub_without_evidence_or_on_request(site):

@@ -1,4 +1,4 @@
-"""Watches the backup directory for backups of other hubs, and for files that expire too early."""
+"""Watches for backups that are another hub's, expire too early, or do not restore."""
 
 from hexhub.backup import InvalidBackup, catalog, read
 
@@ -6,18 +6,19 @@ KEEP = 2
 
 
 class BackupHistory:
-    def __init__(self, folder, keep, owners):
+    def __init__(self, folder, keep, owners, restore):
         self._folder = folder
         self._keep = keep
         self._seen = set()
         self._oldest_protected = ""
         self._owners = owners
+        self._restore = restore
 
-    def names(self):
-        """The complete backups, oldest first."""
+    def names(self, *, incomplete=False):
+        """The complete (or all) backups, oldest first."""
         names = (path.name for path in self._folder.iterdir())
         entries = (catalog.parse_name(name, catalog.ARCHIVE_SUFFIX) for name in names)
-        return sorted(each.name for each in entries if each and each.complete)
+        return sorted(each.name for each in entries if each and (each.complete or incomplete))
 
     def cluster_of(self, name):
         """The ID of the cluster that created a backup, or None if the file has just expired."""
@@ -32,13 +33,19 @@ class BackupHistory:
         return {name for name in self.names() if self.cluster_of(name) == cluster}
 
     def check(self):
-        """Assert that only owners created backups, and that the newest `keep` still exist."""
-        names = self.names()
+        """Assert that only owners back up, complete backups restore, and the newest are retained."""
+        names = self.names(incomplete=True)
+        # The last file may be about to get its final name.
+        pending = [each for each in names[-1:] if catalog.INCOMPLETE in each]
         for name in set(names) - self._seen:
             assert self.cluster_of(name) in {*self._owners, None}, f"another hub created {name}"
-        self._seen.update(names)
+            if catalog.INCOMPLETE not in name:
+                self._restore(self._folder / name)
+        self._seen.update(set(names).difference(pending))
+        known = sorted(self._seen.union(pending))
+        complete = [each for each in known if catalog.INCOMPLETE not in each]
         protected = {
-            each for each in sorted(self._seen)[-self._keep :] if each >= self._oldest_protected
+            each for each in known[-self._keep :] + complete[-1:] if each >= self._oldest_protected
         }
         lost = protected - set(names)
         assert not lost, f"the retention policy should have retained {sorted(lost)}"
@@ -51,14 +58,14 @@ class BackupHistory:
 class BackupHistories:
     """The history of each backup directory of a site."""
 
-    def __init__(self):
+    def __init__(self, restore):
+        self._restore = restore
         self._histories = {}
         self.owners = set()
         """The IDs of the clusters that have owned a directory."""
 
     def watch(self, folder, keep=KEEP):
-        folder.mkdir()
-        self._histories[folder] = BackupHistory(folder, keep, self.owners)
+        self._histories[folder] = BackupHistory(folder, keep, self.owners, self._restore)
 
     def newest(self):
         """The path of the newest complete backup, or None."""

@@ -58,9 +58,9 @@ def _sweep(node, older_than_s):
     assert status != 500, result
 
 
-def back_up(site, random):
+def back_up(site, random, node=None):
     before = site.ledger.copy()
-    node = random.choice(site.live(site.voters))
+    node = node or random.choice(site.live(site.voters))
     # A scheduled backup may be running, which is refused with another exit code.
     outputs = []
     until(
@@ -174,11 +174,11 @@ def roll_back_follower(site, random):
         return False
     member = random.choice(site.voters)
     succeed(member, "cluster", "status", "--wait")
-    _while_stopped([member], _take_snapshot)
+    while_stopped([member], take_snapshot)
     site.check()
     revoke(site, random)
     succeed(member, "cluster", "status", "--wait")
-    return _while_stopped([member], _return_to_snapshot)
+    return while_stopped([member], return_to_snapshot)
 
 
 def roll_back(site, random):
@@ -186,19 +186,19 @@ def roll_back(site, random):
     if not all_running(site):
         return False
     with site.publisher.paused():
-        _while_stopped(site.voters, _take_snapshot)
+        while_stopped(site.voters, take_snapshot)
         at_snapshot = site.ledger.copy()
     for _ in range(3):
         site.check()
     with site.publisher.paused():
-        _while_stopped(site.voters, _return_to_snapshot)
+        while_stopped(site.voters, return_to_snapshot)
         site.ledger = at_snapshot
     site.wait_until_ready()
     revoke(site, random)
     return take_over(site, site.voters[0])
 
 
-def _while_stopped(nodes, action):
+def while_stopped(nodes, action):
     for node in nodes:
         node.kill()
     for node in nodes:
@@ -209,11 +209,11 @@ def _while_stopped(nodes, action):
         node.wait_until_live()
 
 
-def _take_snapshot(data):
+def take_snapshot(data):
     _copy(data, data.with_name("snapshot"))
 
 
-def _return_to_snapshot(data):
+def return_to_snapshot(data):
     shutil.rmtree(data)
     data.with_name("snapshot").rename(data)
 

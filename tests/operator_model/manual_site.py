@@ -21,7 +21,7 @@ class ManualSite(Site):
         number = len(self.machines)
         backups, keep = self.folder / f"backups-{number}", KEEP + number % 2
         if name in NAMES:
-            self.history.watch(backups, keep)
+            self.history.watch(self.add_volume(backups), keep)
         own = {
             "HEXHUB_BACKUP_DIR": str(backups),
             "HEXHUB_BACKUP_KEEP": str(keep),

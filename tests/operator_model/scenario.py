@@ -10,8 +10,10 @@ from random import Random
 from tests import ports
 from tests.operator_model import (
     data_steps,
+    disk_steps,
     drill_steps,
     membership_steps,
+    mirror_steps,
     recovery_steps,
     replacement_steps,
 )
@@ -42,6 +44,9 @@ WEIGHTS = {
     data_steps.roll_back: 2,
     data_steps.restore: 2,
     data_steps.migrate: 8,
+    disk_steps.corrupt_object: 3,
+    disk_steps.fill_backup_volume: 2,
+    mirror_steps.operate_mirror: 2,
     replacement_steps.replace_dead: 3,
     replacement_steps.replace_dead_by_command: 3,
     recovery_steps.restore_intact: 3,

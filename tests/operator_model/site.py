@@ -1,10 +1,13 @@
 """The machines of one hub, the membership that the operator expects, and the invariants."""
 
+import json
+import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+from tests.end_to_end.disks import in_memory
 from tests.end_to_end.minio import Minio
 from tests.operator_model import front
 from tests.operator_model.backup_history import KEEP, BackupHistories
@@ -26,6 +29,7 @@ INITIAL_RELEASES = 30
 DOWNLOADS_AT_ONCE = 8
 """A member that lacks the objects fetches each one over a slowed connection."""
 USER = "mara"
+VOLUME_MEGABYTES = 64
 
 
 class Machine(MemberNode):
@@ -66,8 +70,11 @@ class Machine(MemberNode):
     def address(self):
         return f"{self.name}@127.0.0.1:{self.environment['CLUSTER_PORT']}"
 
+    def object_path(self, digest):
+        return Path(self.environment.get("STORAGE_PATH", self.data / "storage"), digest[:2], digest)
+
     def stores(self, digest):
-        return (self.data / "storage" / digest[:2] / digest).exists()
+        return self.object_path(digest).exists()
 
     def status(self, path, key=None):
         """The response's status, or 0 if the node does not respond."""
@@ -93,9 +100,10 @@ class Site:
         self.passphrase = folder / "passphrase"
         self.passphrase.write_text("correct horse battery\n")
         self.passphrase_option = ("--passphrase-file", str(self.passphrase))
-        self.history = BackupHistories()
-        self.history.watch(folder / "backups")
         self._stack = ExitStack()
+        self._restorer = Machine(folder / "restorer", "restorer", {})
+        self.history = BackupHistories(self.check_restores)
+        self.history.watch(self.add_volume(folder / "backups"))
         self.bucket = Minio(folder / "minio") if with_bucket else None
         if self.bucket:
             self.bucket.start()
@@ -145,6 +153,23 @@ class Site:
         self._stack.close()
         if self.bucket:
             self.bucket.stop()
+
+    def add_volume(self, folder):
+        """Create a directory. For root, it is a small volume that a step can fill."""
+        if os.geteuid() == 0:
+            return self._stack.enter_context(in_memory(folder, VOLUME_MEGABYTES))
+        folder.mkdir()
+        return folder
+
+    def check_restores(self, archive):
+        """Assert that a complete archive restores on a new machine, with every hosted object."""
+        try:
+            copy = shutil.copy(archive, self.folder / "restored.tar.gz")
+        except FileNotFoundError:  # it has just expired
+            return
+        result = json.loads(self._restorer.command("backup", "restore", str(copy), "--json"))
+        assert result["tables_only"] or not result["missing"], f"{archive} lacks objects"
+        self._restorer.erase()
 
     def start_machine(self, name=None, **settings):
         """Start an empty node, by default under the first unused name."""

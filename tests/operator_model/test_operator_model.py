@@ -1,12 +1,17 @@
 """A few seeds of the operator model. `python -m tests.operator_model 0 100` runs more."""
 
+import os
+
 import pytest
 
 from tests.operator_model import scenario
 from tests.operator_model.data_steps import clone_cluster, migrate
+from tests.operator_model.disk_steps import corrupt_object, fill_backup_volume
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
+from tests.operator_model.mirror_steps import operate_mirror
 from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
 from tests.operator_model.replacement_steps import replace_dead, replace_dead_by_command
+from tests.programs import skip_or_fail
 
 OPENINGS = {
     0: (migrate, drill_untouched, drill_carelessly),  # this seed has a bucket
@@ -21,3 +26,10 @@ OPENINGS = {
 @pytest.mark.parametrize("seed", OPENINGS)
 def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
     assert len(scenario.run(seed, tmp_path, OPENINGS[seed])) == scenario.STEPS
+
+
+def test_every_complete_backup_restores_after_disk_faults(tmp_path):
+    if os.geteuid() != 0:
+        skip_or_fail("only root can mount a volume to fill")
+    opening = (operate_mirror, corrupt_object, fill_backup_volume)
+    assert len(scenario.run(9, tmp_path, opening)) == scenario.STEPS

@@ -346,8 +346,8 @@ async def test_a_package_that_is_removed_during_a_run_does_not_fail_it(site, mon
         path_of(site.folder / "old/data/storage", site.acorn).unlink()
         return await copy_object(*arguments)
 
-    copy_object = upload._copy_object
-    monkeypatch.setattr(upload, "_copy_object", remove_first)
+    copy_object = upload.copy_object
+    monkeypatch.setattr(upload, "copy_object", remove_first)
     summary = await site.schedule.verify((await site.back_up()).file, lambda _: None)
     assert (summary.objects, summary.missing) == (0, ())
 

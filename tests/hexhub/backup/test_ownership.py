@@ -216,8 +216,8 @@ async def test_a_rolled_back_mirror_takes_over_its_own_locations(site):
     async with site.start("hub") as node:
         await site.assert_owner(node)
     async with site.start("snapshot") as node:
-        assert "another hub" not in await doctor(node)
         await site.assert_blocked(node)
+        assert "another hub" not in await doctor(node)
         assert (await node("takeover")).code == 0
         await site.assert_owner(node)
 
