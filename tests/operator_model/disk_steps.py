@@ -45,10 +45,10 @@ def corrupt_object(site, random):
         decay(each.object_path(digest))
     for _ in range(KEEP):
         output = try_backup(node)
-        if len(victims) < len(voters):
-            assert (output.code, node.object_path(digest).read_bytes()) == (0, intact), output
-        else:  # a replica may supply its copy in time
-            assert output.code in ((0, 10) if site.replicas else (10,)), output
+        if output.code == 0:  # a replica, or a slow transfer from before, may also supply a copy
+            assert node.object_path(digest).read_bytes() == intact
+        else:
+            assert (output.code, victims) == (10, voters), output
         site.history.check()
     for each in victims:  # as if extracted from a backup
         each.object_path(digest).write_bytes(intact)
