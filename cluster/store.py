@@ -145,6 +145,14 @@ class _InFlightBatch:
         self.timer: asyncio.TimerHandle | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class _Prepared:
+    """One run of a transaction. `command` is None if it wrote nothing."""
+
+    command: log_entries.Commit | None
+    callbacks: tuple[Callable[[], None], ...]
+
+
 class Store:
     """The replicated tables of one node. Use it on the node's event loop unless noted otherwise."""
 
@@ -457,20 +465,29 @@ class Store:
 
     def _run(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
-    ) -> tuple[tuple[T, bool], log_entries.Commit | None]:
-        """Run `work` once. Returns ((result, is revocation), commit command or None)."""
+    ) -> tuple[tuple[T, bool], _Prepared]:
+        """Run `work` once. Returns ((result, is revocation), what to commit)."""
         with Transaction(self._state.read, self.schema, self.members) as transaction:
             result = work(transaction, *args, **kwargs)
             self.check_writes(transaction)
             revocation = transaction.is_revocation(self.revocation_rules)
-            return (result, revocation), transaction.commit()
+            return (result, revocation), _Prepared(
+                transaction.commit(), transaction.commit_callbacks
+            )
 
-    async def _try_commit(
-        self, name: str, commit: log_entries.Commit | None, deadline: float
-    ) -> bool:
+    async def _try_commit(self, name: str, run: _Prepared, deadline: float) -> bool:
+        """Commit a run, and call its callbacks. Returns False after a conflict."""
+        if run.command is not None and not await self._propose_commit(name, run.command, deadline):
+            return False
+        for callback in run.callbacks:
+            try:
+                callback()
+            except Exception:
+                log.exception("a commit callback of %s failed", name)
+        return True
+
+    async def _propose_commit(self, name: str, commit: log_entries.Commit, deadline: float) -> bool:
         """Propose a commit and wait until it is visible. Returns False after a conflict."""
-        if commit is None:
-            return True
         id, item = self._encode(commit)
         self.on_proposal(name, len(item))
         if len(item) > PROPOSAL_BYTES_MAX:

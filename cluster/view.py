@@ -281,6 +281,7 @@ class Transaction(View):
     """A transaction that writes, and is larger than this many bytes, raises TooLarge."""
 
     __slots__ = (
+        "_commit_callbacks",
         "_counted",
         "_ended_scans",
         "_open_scans",
@@ -307,6 +308,7 @@ class Transaction(View):
         self._read_size = transaction_size.EMPTY
         self._writes = _WriteSet()
         self._revocation = False
+        self._commit_callbacks: list[Callable[[], None]] = []
         self._counted = (b"", b"", 0)
         """The range and result of the last count. Writes update it, so that repeating it is free."""
 
@@ -362,6 +364,18 @@ class Transaction(View):
     def mark_revocation(self) -> None:
         """Make `Store.transact` wait like `Store.revoke` for this transaction."""
         self._revocation = True
+
+    def after_commit(self, callback: Callable[[], None]) -> None:
+        """Call `callback` if this run of the transaction commits, or ends without a write.
+
+        It runs in the task that awaits the transaction. An exception is logged, and not raised.
+        """
+        self._commit_callbacks.append(callback)
+
+    @property
+    def commit_callbacks(self) -> tuple[Callable[[], None], ...]:
+        """The callbacks of `after_commit`, in order."""
+        return tuple(self._commit_callbacks)
 
     def is_revocation(self, rules: Mapping[type[Record], Callable[[Any, Any], bool]]) -> bool:
         """Whether this transaction is marked, or matches `Store.revocation_rules`."""
