@@ -70,7 +70,7 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
             raise response.failure()
         arguments = ended["response"]["arguments"]
         _show_result(ended["kind"], response.json(), arguments, as_json)
-        if exit_code and "plan" in arguments and response.json():
+        if exit_code and "plan" in arguments and hub_config.changes_of(response.json()):
             raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
     elif ended["state"] != "done":
         raise Failed(

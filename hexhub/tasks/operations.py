@@ -18,7 +18,7 @@ import structlog
 
 from cluster import ClusterError, Conflict, TooLarge, Transaction
 from hexhub.clock import Clock
-from hexhub.domain.core import cluster_version
+from hexhub.domain.core import change_notices, cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.operations.locks import Locked
@@ -102,7 +102,8 @@ class Operations:
                     raise
                 finished.add(locked.operation)
                 try:
-                    await self._run_batches(locked.operation)
+                    with change_notices.collecting():  # they are meant for another caller
+                        await self._run_batches(locked.operation)
                 except Stuck:
                     raise locked from None
         return started.result if started.job is None else await self.finish(started.job)

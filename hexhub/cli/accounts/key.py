@@ -14,7 +14,6 @@ from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.configuration.key_presets import parse_permission
 from hexhub.formats.repository.download_events import key_identity
-from hexhub.formats.text.control_characters import for_terminal
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -93,8 +92,6 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
-    if value["key"]["name"] != name:
-        _note(f"the new key is named {value['key']['name']}, because the key {name} exists")
 
 
 def _expand_preset(
@@ -196,8 +193,6 @@ def key_revoke(
         return
     value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)
     show(value, as_json, f"Revoked key {name}")
-    if value.get("suggestions") and not value["warnings"]:
-        _note(f"its replacement {value['suggestions'][0]} remains active")
 
 
 def _find_key(
@@ -218,11 +213,6 @@ def _find_key(
         problem = f"{user_name or org} has no key {name}"
         raise Failed(with_suggestions(problem, suggest_keys(name, names)), ExitCode.NOT_FOUND)
     return owner, name
-
-
-def _note(text: str) -> None:
-    """Print on standard error, because scripts read the result."""
-    click.echo(for_terminal(f"note: {text}"), err=True)
 
 
 COMMANDS = (key,)

@@ -74,12 +74,12 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
         format_command("hexhub key revoke", name, options=f"--org {organization}")
         for name in value.get("keys_left", ())  # all that a node of an earlier release reports
     ]
-    if commands:
-        text += f"; grants that {username} created still work. To remove them:"
+    commands += [each["command"] for each in value.get("remaining_ownerships", ())]
+    # A node before 0.8.0 does not warn about these.
+    warned = {each.rpartition("run: ")[2] for each in value.get("warnings", ())}
+    if commands := [each for each in commands if each not in warned]:
+        text += "\nTo remove the access that remains:"
         text += "".join(f"\n  {for_terminal(with_hub(command))}" for command in commands)
-    if owned := value.get("remaining_ownerships"):
-        text += f"\n{username} can still publish public packages of {organization} as a direct owner. To remove the owner:"
-        text += "".join(f"\n  {for_terminal(with_hub(each['command']))}" for each in owned)
     for kind in ("invitations", "approvals"):
         if canceled := value.get(f"canceled_{kind}"):
             text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"

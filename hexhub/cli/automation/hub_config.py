@@ -11,11 +11,12 @@ import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.node import Failed, Options, as_json, print_warnings, show
 from hexhub.cli.packages.package import withheld_warning
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import hub_config_file, rule_names
+from hexhub.formats.network.admin_requests import ENVELOPE_HEADER
 
 APPLY_TIMEOUT_S = 600.0
 
@@ -73,17 +74,28 @@ def apply(
             ExitCode.INVALID if isinstance(error, hub_config_file.InvalidRule) else ExitCode.USAGE,
         ) from None
     body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
-    changes = options.request("PUT", "/setup", body=body, timeout_s=APPLY_TIMEOUT_S)
-    show_changes(changes, as_json)
-    if plan and exit_code and changes:
+    with options.open(
+        "PUT", "/setup", body=body, headers={ENVELOPE_HEADER: "1"}, timeout_s=APPLY_TIMEOUT_S
+    ) as response:
+        value = response.json()
+    show_changes(value, as_json)
+    if plan and exit_code and changes_of(value):
         raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
 
 
-def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
+def changes_of(value: Any) -> list[dict[str, Any]]:
+    """Return the changes of a result, which has an envelope only if there are notices."""
+    return list(value["result"] if isinstance(value, dict) else value)
+
+
+def show_changes(value: Any, as_json: bool) -> None:
     """Print the result of `apply`."""
+    changes = changes_of(value)
     lines = [_line(each) for each in changes] or ["nothing to change"]
     withheld = sorted({name for each in changes for name in each.get("withholds", ())})
     show(changes, as_json, "\n".join(lines) + withheld_warning({"withholds": withheld}))
+    if isinstance(value, dict):
+        print_warnings(value)
 
 
 def _line(change: dict[str, Any]) -> str:

@@ -251,11 +251,14 @@ def show(value: object, as_json: bool, text: str) -> None:
 
 
 def print_warnings(value: object) -> None:
-    """Print the list `warnings` of a result, or of each of its items. Older nodes omit it."""
+    """Print the `warnings` and `notes` of a result, or of each of its items. Both are optional."""
+    from hexhub.cli.framework.follow_ups import with_hub  # it imports this module
+
     for item in value if isinstance(value, list) else [value]:
-        if isinstance(item, dict) and isinstance(item.get("warnings"), list):
-            for warning in item["warnings"]:
-                click.echo(for_terminal(f"warning: {warning}"), err=True)
+        for level in ("warning", "note") if isinstance(item, dict) else ():
+            texts = item.get(f"{level}s")
+            for text in texts if isinstance(texts, list) else ():
+                click.echo(for_terminal(f"{level}: {with_hub(str(text))}"), err=True)
 
 
 def format_table(rows: Sequence[tuple[str, ...]], titles: tuple[str, ...]) -> str:

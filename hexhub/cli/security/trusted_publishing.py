@@ -159,9 +159,8 @@ def add_publisher(
             raise click.BadParameter(
                 f"{name} has no value: write {name}=VALUE", param_hint="--claim"
             )
-    if len({name for name, _, _ in pairs}) < len(pairs) or any("*" in each for each in claims):
-        text = "each claim matches only its last value, and `*` is not a wildcard"
-        click.echo(f"warning: {text}", err=True)
+    if len({name for name, _, _ in pairs}) < len(pairs):
+        click.echo("warning: a repeated claim matches only its last value", err=True)
     body = {
         "issuer": issuer,
         "claims": {name: value for name, _, value in pairs},

@@ -14,16 +14,15 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility, grant_kinds
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
 from hexhub.domain.accounts.grants import HUB, Grant
-from hexhub.domain.core import audit, mail_queue
+from hexhub.domain.core import audit, change_notices, mail_queue
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import PUBLIC, FormerMember, Invitation, Link, Membership, Owner, Publisher, User
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
-COMMANDS_SHOWN = 3
-"""Commands in a message that must fit in a response header."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,19 +59,6 @@ class OffboardingReport:
     def key_names(self) -> list[str]:
         """The names of the API keys that the offboarded user created and that still work."""
         return [grant.name for grant in self.remaining if grant.kind == "key"]
-
-    @property
-    def ownership_warning(self) -> str:
-        """A short warning about `ownerships`, or an empty string."""
-        if not self.ownerships:
-            return ""
-        commands = [each.command for each in self.ownerships[:COMMANDS_SHOWN]]
-        if more := len(self.ownerships) - len(commands):
-            commands.append(f"and {more} more, which hexhub doctor lists")
-        return (
-            f"{self.ownerships[0].username} still owns public packages of the organization. "
-            f"Remove the owner on each package's Manage tab, or run: {'; '.join(commands)}"
-        )
 
 
 def remaining_ownerships(view: View, username: str, organization: str) -> tuple[Ownership, ...]:
@@ -143,7 +129,27 @@ def _offboard_from(
     )
     if report != OffboardingReport():
         _announce(tx, origin, username, organization, report, now)
+        add_notices(tx, username, report)
     return report
+
+
+def add_notices(tx: Transaction, username: str, report: OffboardingReport) -> None:
+    """Warn the caller about the access that remains."""
+    for owned in report.ownerships:
+        notice = ChangeNotice(
+            NoticeKind.REMAINING_OWNERSHIP,
+            f"{username} can still publish {owned.package} as a direct owner.",
+            f"Remove the owner on the Manage tab, or run: {owned.command}",
+        )
+        change_notices.add(tx, notice)
+    for grant in report.remaining:
+        notice = ChangeNotice(
+            NoticeKind.REMAINING_GRANT,
+            f"Created by {username} and still active: {grant.kind} {grant.name}.",
+            f"To remove it, run: {grant.command}",
+            administrators_of=grant.organization,
+        )
+        change_notices.add(tx, notice)
 
 
 def _keeps_working(entry: Entry) -> bool:

@@ -8,7 +8,7 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import credentials, memberships, offboarding, users
+from hexhub.domain.accounts import credentials, managed_members, memberships, offboarding, users
 from hexhub.domain.core import audit, audit_params, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
@@ -195,6 +195,7 @@ def set_role(
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
     changed = msgspec.structs.replace(member, role=str(effective))
     tx.mark_revocation()
+    managed_members.warn_of_role_change(tx, name, user.username)
     if changed != member:
         audit_membership(
             tx, origin, "organization.member.role", organization, user, changed.role, now
@@ -230,6 +231,7 @@ def remove_member(
         user = users.find_public(tx, who)
     except NotFound:
         return _report_non_member(tx, name, who)
+    managed_members.warn_of_removal(tx, name, user.username)
     member = tx.get(Membership, name, user.username)
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
@@ -239,9 +241,11 @@ def remove_member(
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
-        return offboarding.OffboardingReport(
+        report = offboarding.OffboardingReport(
             ownerships=offboarding.remaining_ownerships(tx, user.username, name)
         )
+        offboarding.add_notices(tx, user.username, report)
+        return report
     if _has_one_member(tx, name, user.username):
         # Released clients get this status for a non-member too.
         raise InvalidAsText(

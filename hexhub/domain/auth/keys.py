@@ -17,9 +17,10 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import bulk_revocation, effective_credentials, organization_keys
 from hexhub.domain.accounts.effective_credentials import KEYS, TOKENS
-from hexhub.domain.auth import key_permissions
-from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.auth import key_permissions, similar_keys
+from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Key, KeyUse, Permission
 
@@ -79,7 +80,11 @@ def create(
     )
     given = key_permissions.parse_requested(tx, owner, wanted)
     key_permissions.require_grantable(tx, origin, owner, given, in_browser=in_browser)
-    return add(tx, origin, owner, str(name), given, revoke_at, secret_hash, now)
+    key = add(tx, origin, owner, str(name), given, revoke_at, secret_hash, now)
+    if key.name != name:
+        text = f"The new key is named {key.name}, because the key {name} exists."
+        change_notices.add(tx, ChangeNotice(NoticeKind.RENAMED_KEY, text, level="note"))
+    return key
 
 
 def add(
@@ -115,6 +120,7 @@ def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime
     """Revoke a key by name and notify its owner. Raises NotFound."""
     key = revoke_row(tx, origin, find(tx, owner, name, now), now)
     _notify_owner(tx, owner, "key_revoked", key.name, now)
+    similar_keys.add_notice(tx, origin, key, now)
     return key
 
 
@@ -173,6 +179,7 @@ def withdraw(
     tx.put(changed)
     bulk_revocation.revoke(tx, owner, TOKENS, now, resource=key.lookup)
     _record(tx, origin, "key.withdraw", changed, taken, now)
+    similar_keys.add_notice(tx, origin, changed, now)
     return changed
 
 

@@ -10,10 +10,6 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.core.typed_names import (
-    SUGGESTIONS_MAX,
-    Match,
-    abbreviate,
-    namesakes,
     suggest_keys,
 )
 from hexhub.errors import NotFound
@@ -39,29 +35,3 @@ def find(view: View, owner: str | None, text: str, now: datetime) -> Key:
         ):
             return key
     raise NotFound(f"no active key has the ID {identity}")
-
-
-def describe_revocation(view: View, revoked: Key, now: datetime) -> Match:
-    """Name the active namesakes of a key that was revoked, or that lost a permission."""
-    live = [key for key in keys.live(view, revoked.owner, now) if key.lookup != revoked.lookup]
-    active = [key.name for key in live]
-    # The jobs of one CI run have keys of the same name.
-    others = [name for name in active if name == revoked.name] + namesakes(revoked.name, active)
-    match = Match([revoked.name], others[:SUGGESTIONS_MAX])
-    if others and not _is_rotation(
-        revoked, [key for key in live if key.name in match.suggestions], now
-    ):
-        match.warn(f"Keys with a similar name still work: {abbreviate(others)}")
-    return match
-
-
-def _is_rotation(old: Key, similar: list[Key], now: datetime) -> bool:
-    """Whether the only similar key is the revoked one's replacement."""
-    new, *others = similar
-    return (
-        not others
-        and old.revoked(now)
-        and new.name != old.name
-        and new.created_at > old.created_at
-        and set(new.permissions) == set(old.permissions)
-    )

@@ -21,7 +21,7 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import cluster_version, events, numbering
+from hexhub.domain.core import change_notices, cluster_version, events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.credential_sources import identity_of
@@ -149,6 +149,7 @@ def record(
     )
     tx.put(row)
     events.queue(tx, row)
+    change_notices.track(tx, row)
     return row
 
 

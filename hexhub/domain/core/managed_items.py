@@ -6,6 +6,7 @@ import hashlib
 from datetime import datetime
 
 from cluster import View
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.schema import AppliedPart
 
 
@@ -21,14 +22,13 @@ def get_managed(view: View, kind: str, name: tuple[str, ...]) -> AppliedPart | N
     return view.get(AppliedPart, _id(kind, name))
 
 
-def restore_warning(item: str) -> str:
+def removal_notice(item: str) -> ChangeNotice:
     """Return the warning for the manual removal of a managed item."""
-    return f"hub.yaml manages {item}. Delete that entry, or the next apply restores it."
-
-
-def removal_warnings(view: View, kind: str, name: tuple[str, ...]) -> list[str]:
-    """Return a warning if the next apply would restore a removed item."""
-    return [restore_warning(f"this {kind}")] if get_managed(view, kind, name) else []
+    return ChangeNotice(
+        NoticeKind.MANAGED_ITEM,
+        f"hub.yaml manages {item}.",
+        "Delete that entry, or the next apply restores it.",
+    )
 
 
 def _id(kind: str, name: tuple[str, ...]) -> str:

@@ -11,12 +11,12 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import memberships, organizations, pending_members
+from hexhub.domain.accounts import managed_members, memberships, organizations, pending_members
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import member_entries, upstream_items, webhooks_items
+from hexhub.domain.hub_config import upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import notices, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
@@ -151,7 +151,7 @@ def _member(view: View, name: Name) -> Iterator[tuple[Name, Any]]:
 
 def _pending(view: View, expected: ExpectedMember) -> Iterator[tuple[Name, Any]]:
     name = (expected.organization, expected.who)
-    if member_entries.resolve(view, name) == name and view.get(User, expected.who) is None:
+    if managed_members.resolve(view, name) == name and view.get(User, expected.who) is None:
         yield name, expected.role
 
 

@@ -6,30 +6,27 @@ are the exceptions: their records do not identify the file's entry.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from datetime import datetime
-from itertools import islice, takewhile
+from collections.abc import Iterable, Iterator
 
 from cluster import View
-from hexhub.domain.core import events
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.managed_items import get_managed
-from hexhub.domain.hub_config import config_items
+from hexhub.domain.core.typed_names import abbreviate
+from hexhub.domain.hub_config import config_items, steps
 from hexhub.domain.hub_config.config_items import Name, kind_of
 from hexhub.domain.operations import sources
-from hexhub.schema import AppliedPart, AuditRecord
-
-RECORDS_MAX = 200
+from hexhub.schema import AuditRecord
 
 
-def changed_items(view: View, by: str, since: datetime, until: datetime) -> list[tuple[str, Name]]:
-    """Return the kind and name of each managed item that this caller changed in a period."""
-    if next(view.scan(AppliedPart), None) is None:
-        return []
-    end = events.format_timestamp(until)
-    rows = view.scan(AuditRecord, after=(events.format_timestamp(since), "", ""))
-    recent = takewhile(lambda row: row.moment <= end, islice(rows, RECORDS_MAX))
-    items = dict.fromkeys(item for row in recent if row.by == by for item in _items(row))
-    return [item for item in items if get_managed(view, *item)]
+def find_notices(view: View, records: Iterable[AuditRecord]) -> Iterator[ChangeNotice]:
+    """Warn about the managed items among the changes that these records describe."""
+    items = dict.fromkeys(item for row in records for item in _items(row))
+    if titles := [f"'{steps.title(*item)[:200]}'" for item in items if get_managed(view, *item)]:
+        yield ChangeNotice(
+            NoticeKind.MANAGED_ITEM,
+            f"hub.yaml manages {abbreviate(titles)}.",
+            "Update the file too, or the next apply restores its values.",
+        )
 
 
 def _items(row: AuditRecord) -> Iterator[tuple[str, Name]]:

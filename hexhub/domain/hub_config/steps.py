@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from cluster import KeyInvalid, Transaction, View
+from hexhub.domain.accounts import managed_members
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.managed_items import managed_row
 from hexhub.domain.hub_config import config_items, member_entries
@@ -96,7 +97,7 @@ class Put(_Step, frozen=True, kw_only=True):
         same = has_value(tx, kind, existing, name, self.value)
         if not same or tx.get(AppliedPart, managed.id) is None:
             tx.put(managed)  # on every change, for `batches.revision`
-        if self.kind == member_entries.KIND:
+        if self.kind == managed_members.KIND:
             # The account of an address may have been created since the step was planned.
             bind = self.bind if name == self.name else self.name[1:]
             member_entries.update_bindings(tx, name, bind, self.unbind, now)
@@ -151,7 +152,7 @@ Step = Put | Prune
 
 
 def _current_name(view: View, kind: Kind, name: Name) -> Name:
-    return member_entries.resolve(view, name) if kind.word == "member" else name
+    return managed_members.resolve(view, name) if kind.word == "member" else name
 
 
 def has_value(view: View, kind: Kind, existing: Parts, name: Name, value: Any) -> bool:

@@ -138,8 +138,7 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
         wanted.setdefault(PROTECTED, "true")
     for name, value in wanted.items():
         found = claim_text(claims, name)
-        same = name == IDENTITY.get(kind) and found and found.casefold() == value.casefold()
-        if not (same or found == value or (name == PROTECTED and value == ANY)):
+        if not _claim_matches(kind, name, found, value):
             return f"{name} must be {value}, but is {found or 'missing'}"
     of = parse_job(kind, claims)
     if expected.workflow and not _is_file(of.workflow, expected.workflow):
@@ -168,6 +167,32 @@ def restricted_event(kind: str, claims: Mapping[str, Any]) -> tuple[str, str] | 
         if applies and (event := claim_text(claims, name) or "") not in allowed:
             return name, event
     return None
+
+
+def covers(kind: str, broad: ExpectedClaims, narrow: ExpectedClaims) -> bool:
+    """Whether every job that `narrow` lets publish also matches `broad`."""
+    defaults = {PROTECTED: "true"} if kind == GITLAB else {}
+    wanted, given = {**defaults, **broad.claims}, {**defaults, **narrow.claims}
+    is_opt_in = given.get("event_name") == "workflow_run" or restricted_event(kind, given)
+    if is_opt_in and not wanted.keys() & {"event_name", "pipeline_source"}:
+        return False
+    return (
+        all(_claim_matches(kind, name, given.get(name), value) for name, value in wanted.items())
+        and (
+            not broad.workflow
+            or _is_file(narrow.workflow, broad.workflow)
+            or _is_file(broad.workflow, narrow.workflow or "")
+        )
+        and (
+            not broad.environment or _same_environment(kind, narrow.environment, broad.environment)
+        )
+    )
+
+
+def _claim_matches(kind: str, name: str, found: str | None, value: str) -> bool:
+    if name == IDENTITY.get(kind) and found:
+        return found.casefold() == value.casefold()
+    return found == value or (name == PROTECTED and value == ANY)
 
 
 def _same_environment(kind: str, actual: str | None, expected: str) -> bool:

@@ -19,12 +19,17 @@ from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import owners, publishing_rules
-from hexhub.domain.core import audit, audit_params, cluster_version, managed_items, validation
+from hexhub.domain.core import audit, audit_params, cluster_version, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.projects import projects
-from hexhub.domain.trusted_publishing import ci_claims, config_values, issuers, job_scopes
+from hexhub.domain.trusted_publishing import (
+    ci_claims,
+    issuers,
+    job_scopes,
+    publisher_notices,
+)
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import (
@@ -141,13 +146,14 @@ def add(
         validation.check(ci_claims.unmatchable(row.kind, row.claims, row.workflow))
     tx.put(row)
     _audit(tx, origin, "publisher.add", row, now)
+    publisher_notices.report_addition(tx, row)
     return row
 
 
 def remove(
     tx: Transaction, origin: Origin, repository: str, package: str, id: str, now: datetime
-) -> list[str]:
-    """Remove a publisher and its running jobs' permissions. Returns warnings. Raises NotFound."""
+) -> None:
+    """Remove a publisher and its running jobs' permissions. Raises NotFound."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     row = tx.get(Publisher, repository, package, id)
@@ -155,7 +161,7 @@ def remove(
         raise NotFound(f"no publisher {id} of {package}")
     job_keys.delete_publishers(tx, [row], now)
     _audit(tx, origin, "publisher.remove", row, now)
-    return managed_items.removal_warnings(tx, "publisher", config_values.name_of(row))
+    publisher_notices.report_removal(tx, row)
 
 
 def delete_all(tx: Transaction, repository: str, package: str, now: datetime) -> None:

@@ -10,6 +10,8 @@ from enum import Enum, auto
 
 NODE_HEADER = "Hexhub-Node"
 """In a request, the member that must handle it. In a response, the member that it describes."""
+ENVELOPE_HEADER = "X-HexHub-Envelope"
+"""Requests that a list is returned under `result` if the change has warnings or notes."""
 KEY_HEADER = "Idempotency-Key"
 """Allows a long request to run as a job. Repeating the request returns the same job."""
 PREFER_HEADER, RESPOND_ASYNC = "Prefer", "respond-async"

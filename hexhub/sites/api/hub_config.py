@@ -22,7 +22,7 @@ from hexhub.http.response_cache.cache import etag_matches
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.accounts import admin_networks
+from hexhub.sites.shared.accounts import admin_networks, request_notices
 from hexhub.sites.shared.configuration.hub_config import apply, export_config, warn_of_exclusions
 
 routes = Routes(api)
@@ -62,8 +62,12 @@ async def put(call: Call) -> StreamResponse:
         plan=plan,
         first=partial(_require_unchanged, call.request.headers.get("If-Match", "")),
     )
+    notices: dict[str, object] = {}
+    request_notices.add_to_body(notices, await request_notices.take(call, operator=True))
     response = await asyncio.to_thread(
-        lambda: responses.plain(call, {"changes": list(map(hub_config.serialize_change, changes))})
+        lambda: responses.plain(
+            call, {"changes": list(map(hub_config.serialize_change, changes)), **notices}
+        )
     )
     response.headers["ETag"] = f'"{version}"'
     return response

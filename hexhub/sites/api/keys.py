@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.accounts import key_warnings
+from hexhub.sites.shared.accounts import key_warnings, request_notices
 
 routes = Routes(api)
 
@@ -85,6 +85,8 @@ async def create(call: Call) -> StreamResponse:
         value = render.key(hub, view, key, call.actor, secret)
     if warnings := await key_warnings.missing_dependencies(hub, key):
         value["warnings"] = warnings
+    # Not in the header: scripts read the secret from the client's output.
+    request_notices.add_to_body(value, await request_notices.take(call))
     location = str(value["url"]).removeprefix(hub.url)
     return responses.resource(call, value, status=201, location=location)
 
@@ -113,9 +115,6 @@ async def delete(call: Call) -> StreamResponse:
             given = keys.find(view, owner, call.path["key"], call.now).permissions
             _owner(call, view, key_permissions.role_to_grant(call.path["organization"], given))
     key = await hub.store.transact(keys.revoke, call.origin, owner, call.path["key"], call.now)
-    if not itself:  # a key that revokes itself may be unable to list the others
-        for warning in (await key_warnings.describe_revocation(hub, key)).warnings:
-            responses.prepend_message(call, warning)
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor)
     return responses.resource(call, value)

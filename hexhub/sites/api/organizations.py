@@ -16,7 +16,6 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Membership, Organization
 from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 
 routes = Routes(api)
 
@@ -117,8 +116,6 @@ async def set_role(call: Call) -> StreamResponse:
     if member.role != role:
         advice = group_advice.still_has_role(member.username, member.role)
         call.message = responses.quoted_message(advice)
-    for warning in await role_warnings(call.hub, member):
-        responses.prepend_message(call, warning.rstrip("."))
     with call.hub.store.view() as view:
         return _member(call, view, name, member.username)
 
@@ -136,12 +133,4 @@ async def remove(call: Call) -> StreamResponse:
     report = await call.hub.store.transact(change, call.origin)
     if report.not_removed:
         call.message = responses.quoted_message(report.not_removed[:HINT_LENGTH_MAX])
-    elif report.remaining:
-        names = ", ".join(f"{grant.kind} {grant.name}" for grant in report.remaining)
-        hint = f"Created by {who} and still active: {names[:HINT_LENGTH_MAX]}"
-        call.message = responses.quoted_message(hint)
-    if report.ownerships:
-        responses.prepend_message(call, report.ownership_warning)
-    for warning in await member_warnings(call.hub, name, who):
-        responses.prepend_message(call, warning.rstrip("."))
     return responses.empty()

@@ -6,6 +6,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
 from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.core import change_notices
 from hexhub.domain.operations import notices
 from hexhub.domain.publishing import releases
 from hexhub.errors import BadRequest, Forbidden, HubError, TooManyRequests
@@ -14,7 +15,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.api import access, deprecations, rate_limiting
-from hexhub.sites.shared.configuration import managed_warnings
+from hexhub.sites.shared.accounts import request_notices
 
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
@@ -52,9 +53,11 @@ async def _respond(call: Call, handler: Handler) -> StreamResponse:
         _set_client_message(call)
         await _authorize(call)
         parameters.reject_unsupported_dry_run(call)
-        response = await handler(call)
-        if call.route.method != "GET" and not call.route.allow.operator and not _is_upload(call):
-            managed_warnings.warn_in_header(call, call.origin)
+        if call.route.method == "GET":
+            return await handler(call)
+        with change_notices.collecting():
+            response = await handler(call)
+            request_notices.add_to_header(call, await request_notices.take(call))
         return response
     except (HubError, ClusterError) as error:
         return _error_response(call, error)

@@ -47,7 +47,7 @@ async def add(call: Call) -> StreamResponse:
 async def remove(call: Call) -> StreamResponse:
     """Remove a trusted publisher and immediately revoke the keys of its jobs."""
     permissions.require_credentials(call.actor)
-    warnings = await call.hub.store.transact(
+    await call.hub.store.transact(
         publishers.remove,
         call.origin,
         repository(call),
@@ -55,6 +55,4 @@ async def remove(call: Call) -> StreamResponse:
         call.path["id"],
         call.now,
     )
-    for warning in warnings:
-        responses.prepend_message(call, warning.rstrip("."))
     return responses.empty()

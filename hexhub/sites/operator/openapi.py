@@ -140,7 +140,8 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
 
 
 def _responses(route: Route, spec: Spec) -> dict[str, object]:
-    media = {"schema": shapes.to_schema(spec.returns)} if spec.produces == JSON else {}
+    shape = spec.returns if route.method == "GET" else shapes.with_notices(spec.returns)
+    media = {"schema": shapes.to_schema(shape)} if spec.produces == JSON else {}
     success: dict[str, object] = {"description": "The result.", "content": {spec.produces: media}}
     if spec.paginated:
         link = {

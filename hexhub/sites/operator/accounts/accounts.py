@@ -19,9 +19,10 @@ from hexhub.domain.accounts import (
     users,
 )
 from hexhub.domain.accounts.missing_admins import HUB
-from hexhub.domain.auth import keys, typed_keys
+from hexhub.domain.auth import keys, similar_keys, typed_keys
 from hexhub.domain.core import validation
 from hexhub.domain.core.credential_sources import identity_of_key
+from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, Match
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid
 from hexhub.formats.repository.download_events import key_identity
@@ -276,7 +277,8 @@ async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | No
         with call.hub.store.view() as view:
             owner = _owner(view, user, org)
     key = await call.hub.store.transact(keys.revoke, operator_origin(call), owner, name, call.now)
-    match = await key_warnings.describe_revocation(call.hub, key)
+    similar = await table_scans.read_in_thread(call.hub.store, similar_keys.find, key, call.now)
+    match = Match([key.name], [each.name for each in similar[:SUGGESTIONS_MAX]])
     with call.hub.store.view() as view:
         return {"key": _key(view, key)} | asdict(match)
 
@@ -300,8 +302,6 @@ async def change_permissions(
         change, operator_origin(call), owner, call.path["name"], permission, call.now
     )
     warnings = await key_warnings.missing_dependencies(hub, key)
-    if remove:
-        warnings += (await key_warnings.describe_revocation(hub, key)).warnings
     with hub.store.view() as view:
         return {"key": _key(view, key), "warnings": warnings}
 

@@ -15,7 +15,6 @@ from hexhub.sites.operator.accounts.access_review import GRANT, OWNERSHIP
 from hexhub.sites.operator.framework.paging import list_response, table_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 
 routes = Routes(operator_pipeline)
 
@@ -78,7 +77,7 @@ async def set_role(call: Call, *, role: str) -> object:
         role,
         call.now,
     )
-    return {**_shown(row), "warnings": await role_warnings(call.hub, row)}
+    return {**_shown(row), "warnings": []}
 
 
 @routes.delete(MEMBERS + "/{who}", allow=WRITE)
@@ -106,5 +105,5 @@ async def remove(call: Call) -> object:
         "canceled_approvals": report.approvals,
         "remaining_grants": [asdict(grant) for grant in report.remaining],
         "remaining_ownerships": [asdict(each) for each in report.ownerships],
-        "warnings": await member_warnings(call.hub, call.path["organization"], call.path["who"]),
+        "warnings": [],
     }

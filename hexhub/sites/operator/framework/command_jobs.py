@@ -118,9 +118,10 @@ def _report_problems(value: dict[str, Any], progress: Progress) -> None:
 
 def _encode_output(call: Call, status: int, body: bytes) -> bytes:
     headers = {name.lower(): value for name, value in call.headers.items()}
-    warning = stale_permissions.issue_warning(call)
-    if message := responses.quoted_message(warning) if warning else call.message:
-        headers["x-hex-message"] = message
+    if warning := stale_permissions.issue_warning(call):
+        responses.prepend_message(call, warning)
+    if call.message:
+        headers["x-hex-message"] = call.message
     # Only names and flags: other parameters can be large or secret.
     arguments = {**{name: True for name, value in call.body.items() if value is True}, **call.path}
     return msgspec.json.encode(

@@ -9,20 +9,22 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from aiohttp.web import StreamResponse
+import msgspec
+from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.accounts import continued_access, permissions
-from hexhub.domain.core import audit
+from hexhub.domain.core import audit, change_notices
+from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.errors import HubError, NotFound, Unauthenticated
-from hexhub.formats.network.admin_requests import Scope, behavior_of
+from hexhub.formats.network.admin_requests import ENVELOPE_HEADER, Scope, behavior_of
 from hexhub.http import disk_failures, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator.framework.error_details import explain_error
 from hexhub.sites.operator.framework.specs import check_parameters
 from hexhub.sites.operator.framework.suggestions import add_suggestions
-from hexhub.sites.shared.configuration import managed_warnings
+from hexhub.sites.shared.accounts import request_notices
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""
@@ -67,12 +69,10 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
                 await call.hub.store.barrier()
         if call.route.allow is not READ:  # commands also change files and the membership
             disk_failures.record_write()
-        response = await handler(call)
-        if (
-            behavior_of(call.route.method, call.route.pattern.removeprefix(ADMIN_API)).scope
-            is Scope.CLUSTER
-        ):
-            managed_warnings.warn_in_header(call, operator_origin(call))
+        with change_notices.collecting():
+            response = await handler(call)
+            if notices := await request_notices.take(call, operator=True):
+                _add_notices(call, response, notices)
         return response
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
@@ -81,6 +81,21 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
                 call, call.route.pattern.removeprefix(ADMIN_API), detailed
             )
         return responses.error_object(call, detailed, "json")
+
+
+def _add_notices(call: Call, response: StreamResponse, notices: list[ChangeNotice]) -> None:
+    """Use the body, which jobs retain and members forward, unless its released type has no room."""
+    if isinstance(response, Response) and isinstance(body := response.body, bytes):
+        value = msgspec.json.decode(body) if body.startswith(b"{") else None
+        if body.startswith(b"[") and ENVELOPE_HEADER in call.request.headers:
+            value = {"result": msgspec.Raw(body)}
+        if value is not None and all(
+            isinstance(value.get(key, []), list) for key in ("warnings", "notes")
+        ):
+            request_notices.add_to_body(value, notices)
+            response.body = msgspec.json.encode(value)
+            return
+    request_notices.add_to_header(call, notices, labeled=True)
 
 
 def _changes_tables(call: Call) -> bool:

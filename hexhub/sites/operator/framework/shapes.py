@@ -53,6 +53,18 @@ def to_schema(shape: Shape, *, closed: bool = False) -> dict[str, Any]:
     return {"type": "object", "properties": properties, "required": required, **rest}
 
 
+def with_notices(shape: Shape) -> Shape:
+    """Add the lists that the pipeline can add to the result of any change."""
+    parsed = _parse(shape)
+    if not isinstance(parsed, Mapping) or "*" in parsed:
+        return shape
+    declared = {name for name, *_ in _fields(parsed)}
+    return {
+        **parsed,
+        **{f"{key}~": "[str]" for key in ("warnings", "notes") if key not in declared},
+    }
+
+
 def aliases_of(shape: Shape) -> Aliases:
     """Return the deprecated fields of a shape, with their standard names."""
     match parsed := _parse(shape):

@@ -103,7 +103,7 @@ async def add_publisher(call: Call) -> object:
 async def remove_publisher(call: Call) -> object:
     """Remove a publisher."""
     path = call.path
-    warnings = await call.hub.store.transact(
+    await call.hub.store.transact(
         publishers.remove,
         operator_origin(call),
         path["repository"],
@@ -111,7 +111,7 @@ async def remove_publisher(call: Call) -> object:
         path["id"],
         call.now,
     )
-    return {"id": path["id"], "warnings": warnings}
+    return {"id": path["id"], "warnings": []}
 
 
 @routes.post("/publishers/{repository}/{package}/only", allow=WRITE)

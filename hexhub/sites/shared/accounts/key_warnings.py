@@ -1,28 +1,18 @@
-"""Warnings about a key that was created, changed or revoked."""
+"""Warns about the dependencies that a new or changed key cannot fetch."""
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
 
-from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
-from hexhub.domain.auth import typed_keys
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.core.typed_names import Match
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Malformed
 from hexhub.formats.packages import version
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Key, Release, Requirement
-
-
-async def describe_revocation(hub: Hub, key: Key) -> Match:
-    """Name a revoked key's remaining namesakes, for a caller who may list its owner's keys."""
-    return await table_scans.read_in_thread(
-        hub.store, typed_keys.describe_revocation, key, hub.now()
-    )
 
 
 async def missing_dependencies(hub: Hub, key: Key) -> list[str]:

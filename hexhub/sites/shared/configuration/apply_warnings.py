@@ -10,7 +10,7 @@ from datetime import datetime
 
 from cluster import View
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import memberships, viewers
+from hexhub.domain.accounts import managed_members, memberships, viewers
 from hexhub.domain.catalog.typed_packages import SPELLING_SEARCHES_MAX, Intent, PackageResolver
 from hexhub.domain.core.typed_names import Match, similar
 from hexhub.domain.hub_config import member_entries
@@ -66,10 +66,12 @@ def _review_members(
     view: View, changes: list[Change], unproven: Iterable[Name]
 ) -> dict[int, Match]:
     found: dict[int, Match] = defaultdict(Match)
-    addresses = {member_entries.resolve(view, each): each[1] for each in unproven if "@" in each[1]}
+    addresses = {
+        managed_members.resolve(view, each): each[1] for each in unproven if "@" in each[1]
+    }
     pending: dict[int, str] = {}
     for at, change in enumerate(changes):
-        if change.kind != member_entries.KIND:
+        if change.kind != managed_members.KIND:
             continue
         where, who = change.name
         user, group = view.get(User, who), view.get(GroupRole, where, who)

@@ -13,15 +13,16 @@ import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
 from hexhub.derived import table_scans
-from hexhub.domain.core import encryption, validation
+from hexhub.domain.core import change_notices, encryption, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.hub_config import (
     batches,
     config_items,
     earlier_applies,
     hub_config,
-    member_entries,
     table_exports,
+    unmanaged_items,
 )
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
@@ -34,7 +35,8 @@ from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
-from hexhub.schema import AllowedName, ApplyStep, Membership, ReservedName, SetUpPart
+from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.configuration import apply_warnings, name_changes
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.tasks import sso_group_roles
@@ -64,12 +66,31 @@ async def apply(
     wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
     request = _Request(hub, origin, wanted, now, prune, first, digest)
     withheld = await _withheld(hub, wanted, prune)
+    with change_notices.collecting() as collected:
+        found = (await request.dry_run()).changes if plan else await request.apply()
     changes = [
-        replace(each, withholds=tuple(withheld.get((each.kind, each.name), ())))
-        for each in ((await request.dry_run()).changes if plan else await request.apply())
+        replace(each, withholds=tuple(withheld.get((each.kind, each.name), ()))) for each in found
     ]
+    # The file's own changes are not manual ones.
+    entries = [each for each in collected.entries if each.kind is not NoticeKind.MANAGED_ITEM]
+    unmanaged = partial(unmanaged_items.find_notices, wanted=wanted)
+    await _report(hub, [*entries, Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged)])
     await apply_warnings.add_warnings(hub, changes, wanted["member"], now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
+
+
+async def _report(hub: Hub, entries: list[ChangeNotice | Lookup]) -> None:
+    """Pass an apply's notices to its request. An automatic apply has none, and logs them."""
+    if (collector := change_notices.current()) is not None:
+        collector.entries += entries
+        return
+    log = structlog.get_logger()
+    notices = await table_scans.read_in_thread(hub.store, change_notices.resolve, entries)
+    for notice in request_notices.limit(notices, request_notices.BODY_SIZE_MAX):
+        if notice.level == "warning":
+            log.warning("hub configuration warning", reason=notice.message)
+        else:
+            log.info("hub configuration note", reason=notice.message)
 
 
 async def _withheld(
@@ -100,21 +121,6 @@ def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
         reserved = {row.pattern for row in view.scan(ReservedName)}
     patterns = (name[0] for name in wanted[RESERVED_NAME] if name[0] not in reserved)
     return [each for each in patterns if upstream_names.PATTERN.fullmatch(each)]
-
-
-async def member_warnings(hub: Hub, organization: str, who: str) -> list[str]:
-    """Return a warning if the next apply would restore a removed member."""
-    return await table_scans.read_in_thread(
-        hub.store, member_entries.restore_warnings, organization, who
-    )
-
-
-async def role_warnings(hub: Hub, member: Membership) -> list[str]:
-    """Return a warning if the next apply would replace a changed role."""
-    if not await member_warnings(hub, member.organization, member.username):
-        return []
-    item = f"the role of {member.username} in {member.organization}"
-    return [f"hub.yaml manages {item}. Change that entry too, or the next apply restores its role."]
 
 
 async def export_config(hub: Hub) -> HubFile:

@@ -14,7 +14,6 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -222,25 +221,17 @@ async def put_member(call: Call) -> StreamResponse:
     try:
         if not role:
             report = await store.transact(organizations.remove_member, origin, name, who, now)
-            managed = await member_warnings(call.hub, name, who)
             if report.not_removed:
-                return _render_organizations(
-                    call, error_message=" ".join([report.not_removed, *managed])
-                )
-            if report.ownerships or managed:
-                message = f"Member removed. {report.ownership_warning}".strip()
-                return pages.redirect("/admin/organizations", message=message, warnings=managed)
+                return _render_organizations(call, error_message=report.not_removed)
         elif there:
             member = await store.transact(organizations.set_role, origin, name, who, role, now)
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return _render_organizations(call, error_message=advice)
-            if managed := await role_warnings(call.hub, member):
-                return pages.redirect("/admin/organizations", warnings=managed)
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:
         return _render_organizations(
             call, status=422, error_message=form_errors.format_error(error.errors)
         )
-    return pages.redirect("/admin/organizations")
+    return pages.redirect("/admin/organizations", message=None if role else "Member removed.")

@@ -14,7 +14,6 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse
-from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -96,13 +95,12 @@ def _used_at(row: Row) -> datetime:
 async def revoke(call: Call) -> StreamResponse:
     """Revoke a key on all nodes and notify its owner."""
     try:
-        key = await call.hub.store.transact(
+        await call.hub.store.transact(
             keys.revoke, call.origin, form_text(call, "owner"), form_text(call, "name"), call.now
         )
     except NotFound:
         raise NotFound("This API key has expired or was already revoked.") from None
-    match = await key_warnings.describe_revocation(call.hub, key)
-    return pages.redirect(return_path(call), warnings=match.warnings)
+    return pages.redirect(return_path(call))
 
 
 def return_path(call: Call) -> str:

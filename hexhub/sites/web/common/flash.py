@@ -12,14 +12,19 @@ from urllib.parse import quote, unquote
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.http.call import Call
-from hexhub.sites.shared.configuration import managed_warnings
+from hexhub.sites.shared.accounts import request_notices
 
 COOKIE = "hexhub-flash"
 MAX_AGE_S = 60
 ENCODED_SIZE_MAX = 3500
 """Browsers discard a cookie above 4 KB."""
 DEFAULT = "Saved."
+NOTE = "note: "
+"""Starts a line that is not a warning."""
+OMISSION_SIZE = 300
+"""Reserved for the line that counts the notices that do not fit."""
 
 INTERMEDIATE_STEPS = (
     "/login",
@@ -71,13 +76,11 @@ def attach(
 ) -> None:
     """Show `message` once on the target of a redirect. None selects the route's default.
 
-    An empty message shows nothing. The layout shows each further line as a warning.
+    An empty message shows nothing. The layout shows each further line as a warning or a note.
     """
     if message is None:
         message = MESSAGES.get(call.route.pattern, DEFAULT)
-    text = quote("\n".join((message, *warnings, *_managed_warnings(call))), safe="")[
-        :ENCODED_SIZE_MAX
-    ]
+    text = quote("\n".join((message, *warnings)), safe="")[:ENCODED_SIZE_MAX]
     response.set_cookie(
         COOKIE,
         f"{text}:{_signature(call, response.headers['Location'], text)}",
@@ -89,16 +92,28 @@ def attach(
     )
 
 
+def attach_notices(call: Call, response: StreamResponse, notices: Sequence[ChangeNotice]) -> None:
+    """Add the notices of a form to the message of its redirect."""
+    if not notices:
+        return
+    cookie = response.cookies.get(COOKIE)
+    encoded = cookie.value.partition(":")[0] if cookie else ""
+    room = ENCODED_SIZE_MAX - OMISSION_SIZE - len(encoded)
+    shown = request_notices.limit(
+        notices, room, lambda text: len(quote(f"\n{NOTE}{text}", safe=""))
+    )
+    attach(call, response, unquote(encoded), list(map(_line, shown)))
+
+
 def for_result_page(call: Call | None) -> str:
-    """Return the warnings of a form that responds with a page instead of a redirect."""
-    warnings = _managed_warnings(call) if call else []
-    return "\n".join((DEFAULT, *warnings)) if warnings else ""
+    """Return the notices of a form that responds with a page, which states the outcome itself."""
+    if call is None or call.request.method != "POST":
+        return ""
+    return "".join(f"\n{_line(each)}" for each in request_notices.take_now(call))
 
 
-def _managed_warnings(call: Call) -> list[str]:
-    is_form = call.session is not None and call.request.method == "POST"
-    warning = managed_warnings.find_warning(call, call.origin) if is_form else None
-    return [f"{warning}."] if warning else []
+def _line(notice: ChangeNotice) -> str:
+    return NOTE + notice.message if notice.level == "note" else notice.message
 
 
 def read(call: Call | None) -> str:

@@ -12,10 +12,12 @@ from urllib.parse import quote
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import sessions
+from hexhub.domain.core import change_notices
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
 from hexhub.schema import Session, User
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.web.common import (
     browser_sessions,
     enrollment,
@@ -76,9 +78,12 @@ async def form_pipeline(
             return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))
         if sent and allow.credentials:
             flash.attach_default(call, response)
+        if sent and response.status == 303:
+            flash.attach_notices(call, response, await request_notices.take(call))
         return response
 
-    return await pages.web(call, checked, page_of=page_of)
+    with change_notices.collecting():
+        return await pages.web(call, checked, page_of=page_of)
 
 
 def _redirect_with_return(

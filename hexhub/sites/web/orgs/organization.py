@@ -22,10 +22,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
-from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -268,8 +266,6 @@ async def change_member(call: Call) -> StreamResponse:
     lockouts.check_member_role(call, found.name, who, role)
     store = call.hub.store
     left: list[str] = []
-    warning = ""
-    managed: list[str] = []
     try:
         if role:
             member = await store.transact(
@@ -278,27 +274,21 @@ async def change_member(call: Call) -> StreamResponse:
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return await _page(call, tab="members", error_message=advice)
-            managed = await role_warnings(call.hub, member)
         else:
             report = await store.transact(
                 organizations.remove_member, call.origin, found.name, who, call.now
             )
-            managed = await member_warnings(call.hub, found.name, who)
             if report.not_removed:
-                problem = " ".join([report.not_removed, *managed])
-                return await _page(call, tab="members", error_message=problem)
-            left, warning = report.key_names, report.ownership_warning
+                return await _page(call, tab="members", error_message=report.not_removed)
+            left = report.key_names
     except Invalid as error:
         error_message = form_errors.format_error(error.errors)
         return await _page(call, tab="members", error_message=error_message, status=422)
     if not role and who == call.actor.name:
-        return pages.redirect(
-            "/orgs", message=f"You left {found.name}. {warning}".strip(), warnings=managed
-        )
+        return pages.redirect("/orgs", message=f"You left {found.name}.")
     return pages.redirect(
         f"/orgs/{found.name}?show={'keys' if left else 'members'}",
-        message="Role changed." if role else f"Member removed. {warning}".strip(),
-        warnings=managed,
+        message="Role changed." if role else "Member removed.",
     )
 
 
@@ -348,11 +338,10 @@ def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None
 async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key of the organization."""
     found = _require_admin(call)
-    key = await call.hub.store.transact(
+    await call.hub.store.transact(
         keys.revoke, call.origin, f"org:{found.name}", form_text(call, "key"), call.now
     )
-    match = await key_warnings.describe_revocation(call.hub, key)
-    return pages.redirect(f"/orgs/{found.name}?show=keys", warnings=match.warnings)
+    return pages.redirect(f"/orgs/{found.name}?show=keys")
 
 
 @routes.post("/orgs/{name}/keys/administration", allow=RECENTLY_AUTHENTICATED)

@@ -58,10 +58,10 @@ async def change(call: Call) -> StreamResponse:
     found, package = require_organization_admin(call), form_text(call, "package")
     here = f"/orgs/{found.name}/publishers"
     if form_text(call, "act") == "remove":
-        warnings = await call.hub.store.transact(
+        await call.hub.store.transact(
             publishers.remove, call.origin, found.name, package, form_text(call, "id"), call.now
         )
-        return pages.redirect(here, warnings=warnings)
+        return pages.redirect(here)
     try:
         publisher = await trusted_publishing_form.add(call, found.name, package)
     except Invalid as error:

@@ -117,13 +117,12 @@ async def add_publisher(call: Call) -> None:
 
 @routes.post(PATH + "/unpublisher", allow=RECENTLY_AUTHENTICATED)
 @_form_handler()
-async def remove_publisher(call: Call) -> str | None:
+async def remove_publisher(call: Call) -> None:
     """Remove a trusted publisher."""
     lockouts.check_publisher_removal(call, *_package_key(call), form_text(call, "id"))
-    warnings = await call.hub.store.transact(
+    await call.hub.store.transact(
         publishers.remove, call.origin, *_package_key(call), form_text(call, "id"), call.now
     )
-    return " ".join(["Trusted publisher removed.", *warnings]) if warnings else None
 
 
 @routes.post(PATH + "/approvals", allow=RECENTLY_AUTHENTICATED)

@@ -16,7 +16,6 @@ from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KeyUse, Membership, Owner, Token
-from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.web.common import api_key_forms, form_errors, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -155,15 +154,14 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
 @routes.post("/dashboard/keys/revoke", allow=SIGNED_IN)
 async def revoke(call: Call) -> StreamResponse:
     """Revoke an API key by name."""
-    key = await call.hub.store.transact(
+    await call.hub.store.transact(
         keys.revoke,
         call.origin,
         f"user:{require_session(call)[0].username}",
         form_text(call, "name"),
         call.now,
     )
-    match = await key_warnings.describe_revocation(call.hub, key)
-    return pages.redirect("/dashboard/keys", warnings=match.warnings)
+    return pages.redirect("/dashboard/keys")
 
 
 @routes.post("/dashboard/keys/revoke-all", allow=SIGNED_IN)

@@ -15,7 +15,9 @@ from hexhub.sites.operator.framework.specs import spec_of
 
 @cache
 def validator(handler):
-    return Draft202012Validator(shapes.to_schema(spec_of(handler).returns, closed=True))
+    return Draft202012Validator(
+        shapes.to_schema(shapes.with_notices(spec_of(handler).returns), closed=True)
+    )
 
 
 @pytest.fixture(autouse=True)

@@ -1,0 +1,127 @@
+"""Warnings and notes about a change, for the caller who made it.
+
+A notice belongs to one run of a transaction, so a retried, refused or previewed run delivers none.
+`sites/shared/accounts/request_notices.py` renders them. The operator's announcement is unrelated
+(`domain/operations/notices.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import partial
+from typing import TYPE_CHECKING, Literal
+
+from hexhub.schema import AuditRecord
+
+if TYPE_CHECKING:
+    from cluster import Transaction, View
+
+RECORDS_MAX = 200
+
+
+class NoticeKind(Enum):
+    """The subject of a notice."""
+
+    BROADER_PUBLISHER = auto()
+    CANCELED_INVITATION = auto()
+    ENDED_SESSIONS = auto()
+    LITERAL_CLAIM = auto()
+    MANAGED_ITEM = auto()
+    OMITTED = auto()
+    ORPHANED_PACKAGE = auto()
+    REMAINING_GRANT = auto()
+    REMAINING_OWNERSHIP = auto()
+    REMAINING_SUSPENSION = auto()
+    RENAMED_KEY = auto()
+    SIMILAR_KEY = auto()
+    TOO_FEW_APPROVERS = auto()
+    UNMANAGED_ITEM = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeNotice:
+    """A side effect of a change, or access that remains. Correct use causes only notes."""
+
+    kind: NoticeKind
+    text: str
+    next_step: str = ""
+    """If it has a command, that comes last, so that it can be copied."""
+    level: Literal["warning", "note"] = "warning"
+    administrators_of: str | None = None
+    """Limits the readers to the administrators of the hub (""), or also of this organization."""
+
+    @property
+    def message(self) -> str:
+        """The text and the next step, in one line."""
+        return " ".join(f"{self.text} {self.next_step}".strip().splitlines())
+
+
+@dataclass(frozen=True, slots=True)
+class Lookup:
+    """Finds notices after the commit, so that its reads cause no conflict and have no size limit."""
+
+    kind: NoticeKind
+    find: Callable[[View], Iterable[ChangeNotice]]
+
+
+@dataclass(slots=True)
+class Collector:
+    """Receives the notices and the first audit records that one task commits."""
+
+    task: object
+    entries: list[ChangeNotice | Lookup] = field(default_factory=list)
+    records: list[AuditRecord] = field(default_factory=list)
+
+
+_collector: ContextVar[Collector | None] = ContextVar("change_notices", default=None)
+
+
+def add(tx: Transaction, entry: ChangeNotice | Lookup) -> None:
+    """Deliver a notice to the caller if this run of the transaction commits."""
+    tx.after_commit(partial(_deliver, entry))
+
+
+def track(tx: Transaction, record: AuditRecord) -> None:
+    """Deliver an audit record, which shows whether the caller changed an item of hub.yaml."""
+    tx.after_commit(partial(_deliver, record))
+
+
+def _deliver(entry: ChangeNotice | Lookup | AuditRecord) -> None:
+    if (collector := current()) is None:
+        return
+    if not isinstance(entry, AuditRecord):
+        collector.entries.append(entry)
+    elif len(collector.records) < RECORDS_MAX:
+        collector.records.append(entry)
+
+
+@contextmanager
+def collecting() -> Iterator[Collector]:
+    """Collect the notices of this task. An enclosing collector does not receive them."""
+    collector = Collector(asyncio.current_task())
+    token = _collector.set(collector)
+    try:
+        yield collector
+    finally:
+        _collector.reset(token)
+
+
+def current() -> Collector | None:
+    """Return this task's collector. A task inherits its creator's context, but not this."""
+    collector = _collector.get()
+    return collector if collector and collector.task is asyncio.current_task() else None
+
+
+def resolve(view: View, entries: Iterable[ChangeNotice | Lookup]) -> list[ChangeNotice]:
+    """Run the lookups, and return each notice once, with the warnings first."""
+    found = (
+        notice
+        for entry in entries
+        for notice in (entry.find(view) if isinstance(entry, Lookup) else (entry,))
+    )
+    return sorted(dict.fromkeys(found), key=lambda notice: notice.level != "warning")

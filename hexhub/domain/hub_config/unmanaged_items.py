@@ -1,0 +1,72 @@
+"""Finds the members and publishers that hub.yaml omits, and that no prune would remove."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from hexhub.domain.accounts import grants, managed_members, memberships
+from hexhub.domain.core import governance
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
+from hexhub.domain.core.managed_items import get_managed
+from hexhub.domain.hub_config.config_items import Parts
+from hexhub.domain.trusted_publishing import config_values
+from hexhub.formats.text.shell import format_command
+from hexhub.schema import PUBLIC, AppliedPart, Membership, Publisher
+
+if TYPE_CHECKING:
+    from cluster import View
+
+MEMBERS_SHOWN = 100
+
+
+def find_notices(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
+    """List them for the organizations and packages that the files name. Use a thread."""
+    yield from _members(view, wanted)
+    yield from _publishers(view, wanted)
+
+
+def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
+    rows = [row for row in view.scan(AppliedPart) if row.kind == managed_members.KIND]
+    managed = set(managed_members.resolve_managed(view, rows).values())
+    managed.update(managed_members.resolve(view, name) for name in wanted[managed_members.KIND])
+    for (where,) in sorted(wanted["organization"]):
+        names = [
+            row.username
+            for row in view.scan(Membership, where)
+            if (where, row.username) not in managed
+            and memberships.manual_role(view, where, row.username)
+        ]
+        if names:
+            more = len(names) - MEMBERS_SHOWN
+            listed = ", ".join(names[:MEMBERS_SHOWN]) + (f" and {more} more" if more > 0 else "")
+            who = "USERNAME" if names[1:] else names[0]
+            command = format_command("hexhub org member remove", where, who)
+            yield _note(f"Unmanaged members of {where}: {listed}.", command)
+
+
+def _publishers(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
+    public = {
+        name[:2]
+        for kind, items in wanted.items()
+        if kind.startswith(("package ", "publisher"))
+        for name in items
+        if name[0] == PUBLIC
+    }
+    governed = (
+        prefix
+        for (name,) in wanted["organization"]
+        for prefix in governance.key_prefixes(view, name)
+    )
+    for prefix in sorted({*governed, *public}):
+        for row in view.scan(Publisher, *prefix):
+            name = config_values.name_of(row)
+            if name not in wanted["publisher"] and not get_managed(view, "publisher", name):
+                grant = grants.from_publisher(view, row)
+                yield _note(f"Unmanaged publisher: {grant.name}.", grant.command)
+
+
+def _note(text: str, command: str) -> ChangeNotice:
+    """Not a warning, because a file may be partial."""
+    step = f"A prune does not remove this access. List it in the file, or run: {command}"
+    return ChangeNotice(NoticeKind.UNMANAGED_ITEM, text, step, "note", memberships.HUB)

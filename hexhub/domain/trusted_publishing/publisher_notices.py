@@ -1,0 +1,50 @@
+"""Warns about a change of trusted publishers that probably misses its purpose."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hexhub.domain.accounts import grants
+from hexhub.domain.core import change_notices, managed_items
+from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
+from hexhub.domain.trusted_publishing import ci_claims, config_values
+from hexhub.schema import Publisher
+
+if TYPE_CHECKING:
+    from cluster import Transaction, View
+
+
+def report_addition(tx: Transaction, row: Publisher) -> None:
+    """Warn about an intended wildcard, and about publishers that bypass the new restrictions."""
+    if any("*" in value for value in row.claims.values()):
+        text = "A claim matches only its exact value: `*` is not a wildcard."
+        change_notices.add(tx, ChangeNotice(NoticeKind.LITERAL_CLAIM, text))
+    # After the commit, because an apply removes the publisher that this one replaces.
+    change_notices.add(tx, Lookup(NoticeKind.BROADER_PUBLISHER, partial(_find_broader, added=row)))
+
+
+def report_removal(tx: Transaction, row: Publisher) -> None:
+    """Warn if the next apply would restore the publisher."""
+    if managed_items.get_managed(tx, "publisher", config_values.name_of(row)):
+        change_notices.add(tx, managed_items.removal_notice("this publisher"))
+
+
+def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
+    for row in view.scan(Publisher, added.repository, added.package):
+        if row.issuer == added.issuer and _covers(row, added) and not _covers(added, row):
+            grant = grants.from_publisher(view, row)
+            yield ChangeNotice(
+                NoticeKind.BROADER_PUBLISHER,
+                f"A broader publisher still matches jobs without the new restrictions: {grant.name}.",
+                f"To remove it, run: {grant.command}",
+            )
+
+
+def _covers(broad: Publisher, narrow: Publisher) -> bool:
+    return ci_claims.covers(broad.kind, _expected(broad), _expected(narrow))
+
+
+def _expected(row: Publisher) -> ci_claims.ExpectedClaims:
+    return ci_claims.ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
