@@ -31,6 +31,8 @@ class User(Record, kw_only=True):
     """Whether any source suspends the account. Only `domain/core/suspension_state.py` writes it."""
     suspended_by: tuple[str, ...] = ()
     """The sources that suspend the account; read it with `suspension_state.sources`."""
+    deprovisioned_by: tuple[str, ...] = ()
+    """The directory users whose suspension was withheld, because this was the last administrator."""
     muted: tuple[str, ...] = ()
     """The email templates that the user unsubscribed from."""
     token_generation: int = 0
@@ -102,6 +104,10 @@ class FormerUser(Record, kw_only=True):
 
     username: str
     deleted_at: datetime
+    suspended_by: tuple[str, ...] = ()
+    """The sources that suspended the account when it was deleted, until that is lifted."""
+    digests: tuple[str, ...] = ()
+    """Recognize the suspended user (domain/sso/deleted_accounts.py)."""
 
 
 @schema.table("invitations", key=("organization", "address"), indexes={"token": ("token_hash",)})

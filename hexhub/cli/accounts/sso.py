@@ -168,6 +168,22 @@ def _format_revoked(value: Any) -> str:
     return "\n".join(lines)
 
 
+ACCOUNT_LISTS = {
+    "deprovisioned_administrators": (
+        "Administrators whom the directory deprovisioned",
+        "appoint another hub administrator, and run `hexhub user suspend NAME`",
+    ),
+    "uncontrolled_accounts": (
+        "Active accounts that the directory does not control",
+        "suspend the users who have left, and ask the others to link SSO",
+    ),
+    "suspended_deleted_accounts": (
+        "Deleted accounts that remain suspended",
+        "to let such a user create another account, run `hexhub user resume NAME`",
+    ),
+}
+
+
 @sso.command("status")
 @as_json
 @click.pass_obj
@@ -178,7 +194,7 @@ def status(options: Options, as_json: bool) -> None:
         f"{title}:\n"
         + format_table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
         + f"\nNext step: {with_hub(advice)}."
-        for key, (title, advice) in GAPS.items()
+        for key, (title, advice) in (GAPS | ACCOUNT_LISTS).items()
         if value.get(key)
     ]
     show(value, as_json, "\n\n".join(sections) or "No users need attention.")

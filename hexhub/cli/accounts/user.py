@@ -193,8 +193,12 @@ def resume(options: Options, name: str, as_json: bool) -> None:
     """Resume a suspended account and its keys.
 
     Lifts an administrator's suspension. If there is none, overrides SCIM and the SSO provider.
+    For a deleted account, lets its user create another one.
     """
     value = options.request("POST", f"/users/{quote_segment(name)}/resume")
+    if "deleted_user" in value:
+        show(value, as_json, f"Lifted the suspension of the deleted account {name}")
+        return
     show(
         value,
         as_json,
@@ -221,12 +225,6 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
 
-def _has_sso(options: Options) -> bool:
-    """A node before 0.8.0 does not report this, and one before 0.3.0 lacks the route."""
-    with options.open("GET", "/whoami", check=False) as response:
-        return response.status != 200 or bool(response.json().get("sso", True))
-
-
 @user.command("delete")
 @click.argument("name")
 @as_json
@@ -237,20 +235,10 @@ def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None
     # Fail before prompting if the user is unknown.
     options.request("GET", "/keys", query={"user": name})
     what = f"the account {name} (the username cannot be reused)"
-    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
-    warning = (
-        f"{name} is suspended, which ends with the account. If the user can still sign in at an SSO "
-        "provider, they can create a new account: deactivate them there first."
-    )
-    warnings = [warning] if name.lower() in suspended and _has_sso(options) else []
-    if not consent.confirm(what, as_json, asks_always=True, warnings=warnings):
+    if not consent.confirm(what, as_json, asks_always=True):
         return
     value = options.request("POST", f"/users/{quote_segment(name)}/delete")
-    show(
-        value | ({"warnings": warnings} if warnings and consent.yes else {}),
-        as_json,
-        f"Deleted user {name}",
-    )
+    show(value, as_json, f"Deleted user {name}")
 
 
 COMMANDS = (user,)

@@ -5,7 +5,7 @@ The sources are an administrator, SCIM and the SSO provider. The same write deri
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Iterable, Set
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -14,6 +14,21 @@ from cluster import Transaction, View
 from hexhub.schema import Identity, ScimAccount, User
 
 ADMINISTRATOR, SCIM, PROVIDER = "administrator", "scim", "provider"
+DIRECTORY_USER = "scim:"
+"""With a digest, the source for one SCIM user that has the account's email address.
+
+Earlier releases retain a source that they do not know, and let only an administrator lift it.
+"""
+
+
+def labels(active: Iterable[str]) -> tuple[str, ...]:
+    """Return the sources as users see them, with `scim` for every directory user."""
+    return tuple(sorted({each.partition(":")[0] for each in active}))
+
+
+def applies_to_address(active: Iterable[str]) -> bool:
+    """Whether the suspension also refuses an unknown SSO identity with the account's address."""
+    return any(each == ADMINISTRATOR or each.startswith(DIRECTORY_USER) for each in active)
 
 
 def sources(view: View, user: User) -> frozenset[str]:
@@ -45,7 +60,13 @@ def after_resume(current: frozenset[str]) -> frozenset[str]:
 
 def store(tx: Transaction, user: User, active: Set[str], now: datetime) -> User:
     """Set the sources that suspend the account, and the timestamps that release 0.1 reads."""
-    user = replace(user, disabled=bool(active), suspended_by=tuple(sorted(active)), updated_at=now)
+    user = replace(
+        user,
+        disabled=bool(active),
+        suspended_by=tuple(sorted(active)),
+        deprovisioned_by=(),
+        updated_at=now,
+    )
     tx.put(user)
     # A timestamp other than `now` keeps an older member from lifting the suspension.
     earlier = now - timedelta(microseconds=1)

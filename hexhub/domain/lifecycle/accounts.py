@@ -1,4 +1,4 @@
-"""Self-service account changes: profile, email preferences and deletion."""
+"""Account changes: profile, email preferences, deletion and readmission."""
 
 from __future__ import annotations
 
@@ -9,12 +9,18 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import bulk_revocation, offboarding, organizations, users
+from hexhub.domain.accounts import (
+    bulk_revocation,
+    offboarding,
+    organizations,
+    users,
+)
 from hexhub.domain.accounts.effective_credentials import ACCOUNT
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import owners
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.sso import deleted_accounts, managed_accounts
 from hexhub.errors import Errors, Invalid
 from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import (
@@ -114,7 +120,7 @@ def unsubscribe(
 
 
 def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
-    """Permanently delete an account and its credentials. The username stays reserved.
+    """Permanently delete an account and its credentials. The username and a suspension remain.
 
     Raises Invalid (field `username`) when a hub, organization or package would be left without an
     owner.
@@ -134,9 +140,16 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
         organizations.audit_membership(
             tx, origin, "organization.member.remove", organization, user, None, now
         )
+    deleted_accounts.record(tx, user, now)
     cascade.delete(tx, user, now, keep=(Key, Token))  # the revocation deletes these
-    tx.put(FormerUser(username=user.username, deleted_at=now))
     audit.record(tx, origin, "user.delete", audit_params.user(user), now, user=user.username)
+
+
+def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User | FormerUser:
+    """Lift the suspension of an account, even a deleted one. Raises NotFound."""
+    return deleted_accounts.lift(tx, origin, username, now) or managed_accounts.resume(
+        tx, origin, username, now
+    )
 
 
 def _sole_responsibility(view: View, user: User) -> str | None:

@@ -125,8 +125,8 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
 
 
 def is_suspended_without_link(view: View, user: User, issuer: str) -> bool:
-    """Whether an administrator suspended a user whom this provider's sign-in would not recognize."""
-    if suspension_state.ADMINISTRATOR not in suspension_state.sources(view, user):
+    """Whether a user is suspended whom this provider's sign-in would not recognize."""
+    if not suspension_state.applies_to_address(suspension_state.sources(view, user)):
         return False
     identity = of_user(view, user.username)
     return identity is None or identity.issuer not in providers.urls(view, issuer)
@@ -143,7 +143,7 @@ def find_suspended_by_address(view: View, address: str, issuer: str) -> User | N
     if holder := users.find_by_address(view, address):
         return holder if is_suspended_without_link(view, holder, issuer) else None
     suspended = (user for user in view.scan(User) if is_suspended_without_link(view, user, issuer))
-    return next((user for user in suspended if _sso_address(view, user) == address.lower()), None)
+    return next((user for user in suspended if sso_address(view, user) == address.lower()), None)
 
 
 def find_provisioned_by_address(view: View, address: str) -> User | None:
@@ -155,7 +155,7 @@ def find_provisioned_by_address(view: View, address: str) -> User | None:
     return user if any(not each.unlinked for each in accounts) else None
 
 
-def _sso_address(view: View, user: User) -> str | None:
+def sso_address(view: View, user: User) -> str | None:
     """Return an SSO user's primary address. Others do not count: a user can type anybody's."""
     used_sso = user.password_hash is None or of_user(view, user.username) is not None
     return user.primary.address if used_sso and user.primary else None

@@ -2,7 +2,7 @@
 
 An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM,
 recorded at each sign-in and re-check. Usernames and email addresses are reassigned, so they never
-establish a match.
+establish a match. An address only suspends (`unlinked_accounts`).
 """
 
 from __future__ import annotations
@@ -19,7 +19,15 @@ from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core import scim_token, suspension_state, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
-from hexhub.domain.sso import group_roles, identities, managed_accounts, providers, removed_groups
+from hexhub.domain.sso import (
+    deleted_accounts,
+    group_roles,
+    identities,
+    managed_accounts,
+    providers,
+    removed_groups,
+    unlinked_accounts,
+)
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
@@ -49,7 +57,7 @@ class Outdated(StateConflict):
 
 def claim_of(issuer: str, value: str) -> str:
     """Return the key of the `ScimAccount` for a claim value."""
-    return digest(f"{issuer}\0{value}")
+    return identities.id_of(issuer, value)
 
 
 def _matches(view: View, urls: Iterable[str], value: str | None) -> list[ScimAccount]:
@@ -164,9 +172,15 @@ def put_user(
     if before is not None and before.external_id not in (None, row.external_id):
         _change_external_id(tx, origin, issuer, before, row, now)
     found = _require_accounts(tx, issuer, row)
+    if row.is_active:
+        returns = before is not None and not before.is_active
+        _resume_unlinked(tx, origin, issuer, row, now, search=returns and not found)
+    elif before is not None:
+        _suspend_unlinked(tx, origin, issuer, before, now)
     if not found and row.is_active and row.external_id is not None:
         providers.register(tx, issuer)
-        found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
+        if not deleted_accounts.find(tx, issuer, None, row.external_id, mailbox_of(row)):
+            found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     for account in found:
         sync_account(tx, origin, issuer, account, row, now)
     return row
@@ -179,6 +193,29 @@ def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: date
     for member in list(tx.find(ScimMember, "user", id)):
         tx.delete(member)
     _deprovision(tx, origin, issuer, row, now)
+    _suspend_unlinked(tx, origin, issuer, row, now)
+
+
+def _suspend_unlinked(
+    tx: Transaction, origin: Origin, issuer: str, before: ScimUser, now: datetime
+) -> None:
+    if before.is_active and (user := holder_of(tx, before)):
+        unlinked_accounts.suspend(tx, origin, issuer, before, user, now)
+
+
+def _resume_unlinked(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime, *, search: bool
+) -> None:
+    """With `search`, also find an account whose address the SCIM user no longer has."""
+    sources, holder = set(unlinked_accounts.sources_of(tx, issuer, row)), holder_of(tx, row)
+
+    def is_affected(user: User) -> bool:
+        return not sources.isdisjoint((*user.suspended_by, *user.deprovisioned_by))
+
+    found = [holder] if holder and is_affected(holder) else []
+    for user in found or list(filter(is_affected, tx.scan(User) if search else ())):
+        _reject_own_reactivation(tx, origin, user)
+        unlinked_accounts.lift(tx, origin, user, sources, now)
 
 
 def sync_account(
@@ -236,7 +273,7 @@ def _create_account(
 ) -> list[ScimAccount]:
     """Create an account to link at the first sign-in, unless the name or email is unavailable."""
     username = identities.username_from(row.user_name)
-    address = address_of(row) or (row.user_name if "@" in row.user_name else None)
+    address = mailbox_of(row)
     if address is not None and validation.address(address) is None:
         managed_accounts.release(tx, origin, address, now)
     name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
@@ -258,6 +295,17 @@ def address_of(row: ScimUser) -> str | None:
     return None if chosen is None else str(chosen["value"])
 
 
+def mailbox_of(row: ScimUser) -> str | None:
+    """Return the email address or, without one, a `userName` that has the form of one."""
+    return address_of(row) or (row.user_name if "@" in row.user_name else None)
+
+
+def holder_of(view: View, row: ScimUser) -> User | None:
+    """Return the account that has verified a SCIM user's address."""
+    address = (mailbox_of(row) or "").strip()
+    return users.find_by_address(view, address) if address else None
+
+
 def _set_active(
     tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime
 ) -> None:
@@ -277,7 +325,7 @@ def _reject_own_reactivation(view: View, origin: Origin, user: User) -> None:
     token = scim_token.current(view) if origin.credential == scim_token.CREDENTIAL else None
     if token is None or token.created_by != f"user:{user.username}":
         return
-    if suspension_state.SCIM in suspension_state.sources(view, user):
+    if suspension_state.SCIM in suspension_state.labels(suspension_state.sources(view, user)):
         problem = (
             f"the SCIM token cannot reactivate {user.username}, who generated it; "
             f"replace the token, or run hexhub user resume {user.username}"

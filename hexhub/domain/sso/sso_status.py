@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.core import encryption
+from hexhub.domain.accounts import users
+from hexhub.domain.core import encryption, scim_token
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
 from hexhub.domain.sso import (
+    deleted_accounts,
     group_roles,
     managed_accounts,
     providers,
@@ -40,6 +42,11 @@ class Status:
     """Accounts with a password that SSO would refuse, or with an address that is not current."""
     earlier_issuers: list[Entry] = field(default_factory=list)
     unattributed_groups: list[Entry] = field(default_factory=list)
+    uncontrolled_accounts: list[Entry] = field(default_factory=list)
+    """Active accounts that match no SCIM user."""
+    deprovisioned_administrators: list[Entry] = field(default_factory=list)
+    """Accounts that SCIM left active, because each was the hub's last administrator."""
+    suspended_deleted_accounts: list[Entry] = field(default_factory=list)
 
 
 def status(
@@ -62,6 +69,11 @@ def status(
         _restricted(view, required_group),
         [Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)],
         _unattributed(view, issuer),
+        *_uncontrolled(view, issuer),
+        [
+            Entry(row.username, f"suspended by {' and '.join(row.suspended_by)}")
+            for row in deleted_accounts.list_suspended(view)
+        ],
     )
     return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
 
@@ -105,8 +117,40 @@ def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
         return "its account belongs to an earlier issuer URL"
     if not row.is_active:
         return f"deactivated, {reason}"
+    if name := deleted_accounts.find(view, issuer, None, row.external_id, scim.mailbox_of(row)):
+        return f"its deleted account {name} remains suspended"
     # An active user would otherwise have received an account.
     return f"{reason}, and its username or email is taken or invalid" if row.external_id else reason
+
+
+def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
+    """Return the active accounts without a SCIM user, and the spared administrators among them."""
+    urls, rows = providers.urls(view, issuer), list(view.scan(ScimUser))
+    uses_scim = bool(rows) or scim_token.current(view) is not None
+    controlled = {each.username for row in rows for each in scim.matches(view, urls, row)}
+    by_address = {
+        holder.username: row
+        for row in sorted(rows, key=lambda row: row.is_active)  # an active user takes precedence
+        if (holder := scim.holder_of(view, row))
+    }
+    accounts, administrators = [], []
+    for user in view.scan(User):
+        if user.disabled or user.username in controlled:
+            continue
+        row = by_address.get(user.username)
+        has_left = row is not None and not row.is_active
+        # A member before 0.8.0 neither sets nor retains `deprovisioned_by`.
+        if user.deprovisioned_by or (has_left and users.is_last_administrator(view, user)):
+            reason = "deprovisioned by SCIM, but left active as the last administrator"
+            administrators.append(Entry(user.username, reason))
+        elif row is None:
+            reason = "no SCIM user has its email address"
+        elif has_left:
+            reason = f"has the email address of the deactivated SCIM user {row.user_name}"
+        else:
+            reason = f"not linked, but deactivating the SCIM user {row.user_name} suspends it"
+        accounts.append(Entry(user.username, reason))
+    return accounts if uses_scim else [], administrators
 
 
 def _restricted(view: View, required_group: str | None) -> Iterator[Entry]:

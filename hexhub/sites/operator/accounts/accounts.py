@@ -20,15 +20,15 @@ from hexhub.domain.accounts import (
 )
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys, similar_keys, typed_keys
-from hexhub.domain.core import validation
+from hexhub.domain.core import suspension_state, validation
 from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, Match
-from hexhub.domain.sso import managed_accounts
+from hexhub.domain.lifecycle import accounts
 from hexhub.errors import Invalid
 from hexhub.formats.repository.download_events import key_identity
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key, KeyUse, Organization, User
+from hexhub.schema import FormerUser, Key, KeyUse, Organization, User
 from hexhub.sites.operator.framework.paging import list_response, table_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
@@ -52,7 +52,7 @@ def _user(user: User) -> dict[str, object]:
         "email_verified": user.verified,
         "admin": user.admin,
         "disabled": user.disabled,
-        "suspended_by": user.suspended_by,
+        "suspended_by": suspension_state.labels(user.suspended_by),
         "password": user.password_hash is not None,
         "created_at": user.created_at,
     }
@@ -151,13 +151,15 @@ async def suspend_user(call: Call) -> object:
 
 
 @routes.post("/users/{name}/resume", allow=WRITE)
-@Spec(returns={"user": USER})
+@Spec(returns={"user~": USER, "deleted_user~": "str"})
 async def resume_user(call: Call) -> object:
-    """Resume a suspended account and its keys."""
+    """Resume a suspended account and its keys, or lift the suspension of a deleted account."""
     user = await call.hub.store.transact(
-        managed_accounts.resume, operator_origin(call), call.path["name"], call.now
+        accounts.resume, operator_origin(call), call.path["name"], call.now
     )
-    return {"user": _user(user)}
+    return (
+        {"deleted_user": user.username} if isinstance(user, FormerUser) else {"user": _user(user)}
+    )
 
 
 @routes.post("/users/{name}/admin", allow=WRITE)

@@ -35,7 +35,7 @@ CLIENT = """{client_id: str, name: str, confidential: bool, grants: [str],
 @routes.get("/whoami", allow=READ)
 @Spec(
     returns="""{username: str, permission: str, credential: str, name: str|null,
-    expires_at: time|null, url: str, node: str, version: str, sso: bool}"""
+    expires_at: time|null, url: str, node: str, version: str}"""
 )
 async def whoami(call: Call) -> object:
     """Describe the caller, their credential, and the node that served the request."""
@@ -55,7 +55,6 @@ async def whoami(call: Call) -> object:
         "url": hub.url,
         "node": hub.node.settings.name,
         "version": __version__,
-        "sso": hub.auth.sso.settings is not None,
     }
 
 

@@ -48,7 +48,10 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     returns="""{unchecked_users: [{name: str, reason: str}], unmatched_scim_users: [{name: str,
     reason: str}], detached_accounts: [{name: str, reason: str}],
     restricted_accounts: [{name: str, reason: str}], earlier_issuers: [{name: str, reason: str}],
-    unattributed_groups: [{name: str, reason: str}]}"""
+    unattributed_groups: [{name: str, reason: str}],
+    uncontrolled_accounts: [{name: str, reason: str}],
+    deprovisioned_administrators: [{name: str, reason: str}],
+    suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
 async def status(call: Call) -> object:
     """List the users whom re-checks or SCIM would fail to deprovision."""

@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import emails, organizations, suspension, two_factor, users
-from hexhub.domain.sso import managed_accounts
+from hexhub.domain.core import suspension_state
+from hexhub.domain.lifecycle import accounts
+from hexhub.domain.sso import deleted_accounts
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration import group_advice
 from hexhub.http.call import Call
@@ -49,12 +51,17 @@ def _render_users(
             found = [user for user in found if not two_factor.enabled(view, user.username)]
         part, pager = pipeline.paged(call, found)
         enrolled = {user.username for user in part if two_factor.enabled(view, user.username)}
+        # Such a suspension has no effect without SSO.
+        deleted = deleted_accounts.list_suspended(view) if call.hub.auth.sso.settings else []
         in_use = {
             user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
             for user in part
         }
     return pipeline.page(
         "users.html",
+        deleted=[row for row in deleted if wanted in row.username],
+        deleted_shown=pipeline.PER_PAGE,
+        source_labels=suspension_state.labels,
         in_use=in_use,
         enrolled=enrolled,
         only_unenrolled=only_unenrolled,
@@ -111,7 +118,7 @@ async def change_user(call: Call) -> StreamResponse:
         case "suspend":
             await store.transact(suspension.suspend, call.origin, name, call.now)
         case "resume":
-            await store.transact(managed_accounts.resume, call.origin, name, call.now)
+            await store.transact(accounts.resume, call.origin, name, call.now)
         case "enable":
             await store.transact(users.enable, call.origin, name, call.now)
         case "promote" | "demote":

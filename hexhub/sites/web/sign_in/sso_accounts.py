@@ -6,11 +6,12 @@ from datetime import datetime
 
 from aiohttp.web import Response, StreamResponse
 
-from cluster import Transaction
+from cluster import Transaction, View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import pending_members, sessions
 from hexhub.domain.core import encryption
 from hexhub.domain.sso import (
+    deleted_accounts,
     group_roles,
     identities,
     managed_accounts,
@@ -19,7 +20,7 @@ from hexhub.domain.sso import (
     removed_groups,
     scim,
 )
-from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
+from hexhub.errors import Errors, Forbidden, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, ProviderUser
@@ -70,6 +71,20 @@ def _require_current_secret(call: Call) -> None:
         encryption.require_current(view, call.hub.keys.root)
 
 
+async def _require_unsuspended(call: Call, person: ProviderUser) -> None:
+    """Raise Forbidden before a link that would evade the suspension of a former account."""
+    issuer, claim = person.issuer, person.directory_id
+
+    def find(view: View) -> str | None:
+        deleted = deleted_accounts.find(view, issuer, person.subject, claim, person.address)
+        return deleted or deleted_accounts.find_unlinked(view, issuer, claim)
+
+    if name := await table_scans.read_in_thread(call.hub.store, find):
+        cause = "the user's deleted or unlinked account is suspended; use hexhub user resume"
+        call.hub.auth.sso.failures.record(cause, call.now, name)
+        raise Forbidden("Your access to this hub is suspended. Contact an administrator.")
+
+
 async def record_sign_in(call: Call, person: ProviderUser, username: str) -> bool:
     """Record the sign-in and apply the user's group mappings.
 
@@ -115,6 +130,7 @@ async def link_provisioned_account(call: Call, person: ProviderUser) -> Identity
         if scim.pending_account(view, person.issuer, person.directory_id) is None:
             return None
     _require_current_secret(call)
+    await _require_unsuspended(call, person)
     return await call.hub.store.transact(
         scim.link,
         call.origin,
@@ -159,6 +175,7 @@ async def _create(
     """Create the account and sign in. Raises Invalid for an unusable username or email."""
     _require_current_secret(call)
     hub, person = call.hub, newcomer.person
+    await _require_unsuspended(call, person)
     proved = person.address_verified and address == person.address
     with hub.store.view() as view:
         is_listed = address == person.address and pending_members.is_pending(view, address.lower())
@@ -174,7 +191,7 @@ async def _create(
         hub.store, identities.find_suspended_by_address, person.address, person.issuer
     )
     if holder:
-        cause = "a new identity has the email address of a suspended account; resume or delete that account"
+        cause = "a new identity has the email address of a suspended account; resume that account, or delete and then resume it"
         if person.address.lower() not in holder.verified_addresses:
             cause += ", or create an account for the owner of that unverified address"
         hub.auth.sso.failures.record(cause, call.now, holder.username)
@@ -281,6 +298,7 @@ async def link(call: Call) -> StreamResponse:
         return pages.redirect("/dashboard/sso")
     person = newcomer.person
     _require_current_secret(call)
+    await _require_unsuspended(call, person)
 
     def link_with_groups(tx: Transaction) -> None:
         # A replaced provider's groups end here. The new ones apply in the same transaction,
