@@ -100,7 +100,10 @@ async def second_factor(hub: TestHub, name: str) -> str:
     wrapped = sealed.wrap(hub.hub.keys.sealing_key, otp.PURPOSE, secret.encode(), os.urandom(12))
     now = hub.hub.now()
     await hub.hub.store.transact(two_factor.begin, name, wrapped, now)
-    await hub.hub.store.transact(two_factor.confirm, OPERATOR, name, wrapped, (), now)
+    with hub.hub.store.view() as view:
+        live = sessions.live(view, f"user:{name}", now)
+    own = next((each.id for each in live if each.kind == sessions.BROWSER), None)
+    await hub.hub.store.transact(two_factor.confirm, OPERATOR, name, wrapped, (), now, keep=own)
     return secret
 
 

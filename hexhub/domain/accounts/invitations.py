@@ -14,7 +14,7 @@ from hexhub.domain.accounts import (
     permissions,
     users,
 )
-from hexhub.domain.core import audit, mail_queue, validation
+from hexhub.domain.core import mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
@@ -97,7 +97,7 @@ def invite(
         expires_at=now + LIFETIME,
     )
     tx.put(row)
-    _audit(tx, origin, "organization.invite", row, now)
+    organizations.audit_invitation(tx, origin, "organization.invite", row, now)
     if link is not None:
         who = origin.by.partition(":")[2] or "The operator"
         values = {"organization": found.name, "who": who, "link": link}
@@ -115,7 +115,7 @@ def withdraw(
     if row is None:
         raise NotFound(f"{address} is not invited")
     tx.delete(row)
-    _audit(tx, origin, "organization.uninvite", row, now)
+    organizations.audit_invitation(tx, origin, "organization.uninvite", row, now)
 
 
 def find(view: View, token_hash: str, now: datetime) -> Invitation:
@@ -177,12 +177,3 @@ def join(
     else:
         accept(tx, replace(origin, actor=Actor(user=user)), token_hash, user.username, now)
     return user
-
-
-def _audit(tx: Transaction, origin: Origin, action: str, row: Invitation, now: datetime) -> None:
-    params: audit.Params = {
-        "organization": {"name": row.organization},
-        "email": row.address,
-        "role": row.role,
-    }
-    audit.record(tx, origin, action, params, now, organization=row.organization)

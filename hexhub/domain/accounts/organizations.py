@@ -9,8 +9,9 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import credentials, managed_members, memberships, offboarding, users
-from hexhub.domain.core import audit, audit_params, mail_queue, settings, validation
+from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, InvalidAsText, NotFound
 from hexhub.formats.configuration import group_advice
 from hexhub.schema import (
@@ -18,6 +19,7 @@ from hexhub.schema import (
     FormerMember,
     FormerUser,
     GroupRole,
+    Invitation,
     Membership,
     NamedUpstream,
     Organization,
@@ -145,6 +147,7 @@ def add_member(
     validation.check({"role": _role_problem(role)})
     if role_of(tx, name, user.username) is None and not has_seat(tx, organization):
         raise InvalidAsText("not enough seats to add member")
+    _cancel_invitations(tx, origin, name, user, now)
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
     member = Membership(organization=name, username=user.username, role=str(effective))
     audit_membership(tx, origin, "organization.member.add", organization, user, member.role, now)
@@ -192,6 +195,7 @@ def set_role(
     if is_only_administrator(tx, member) and not _admin_by_group(tx, member):
         raise InvalidAsText("cannot demote last admin member")
     validation.check({"role": _role_problem(role)})
+    _cancel_invitations(tx, origin, name, user, now)
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
     changed = msgspec.structs.replace(member, role=str(effective))
     tx.mark_revocation()
@@ -201,6 +205,18 @@ def set_role(
             tx, origin, "organization.member.role", organization, user, changed.role, now
         )
     return changed
+
+
+def _cancel_invitations(
+    tx: Transaction, origin: Origin, name: str, user: User, now: datetime
+) -> None:
+    """Cancel the invitations with which a user could undo a manual role change."""
+    for row in filter(None, (tx.get(Invitation, name, each) for each in user.verified_addresses)):
+        tx.delete(row)
+        if row.expires_at > now:
+            audit_invitation(tx, origin, "organization.uninvite", row, now)
+            text = f"The invitation of {user.username} to {name} was canceled."
+            change_notices.add(tx, ChangeNotice(NoticeKind.CANCELED_INVITATION, text, level="note"))
 
 
 def _admin_by_group(view: View, member: Membership) -> bool:
@@ -299,6 +315,7 @@ def _remove_manual_role(
         )
     if is_only_administrator(tx, member) and not _admin_by_group(tx, member):
         raise InvalidAsText("cannot remove last admin member")
+    _cancel_invitations(tx, origin, name, user, now)
     effective = memberships.set_manual_role(tx, name, user.username, None)
     if effective != before:
         audit_membership(tx, origin, "organization.member.role", organization, user, effective, now)
@@ -332,3 +349,15 @@ def audit_membership(
     if groups is not None:
         params["groups"] = list(groups)
     audit.record(tx, origin, action, params, now, organization=organization.name)
+
+
+def audit_invitation(
+    tx: Transaction, origin: Origin, action: str, row: Invitation, now: datetime
+) -> None:
+    """Audit the creation or cancellation of an invitation."""
+    params: audit.Params = {
+        "organization": {"name": row.organization},
+        "email": row.address,
+        "role": row.role,
+    }
+    audit.record(tx, origin, action, params, now, organization=row.organization)

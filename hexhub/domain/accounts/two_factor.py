@@ -11,9 +11,10 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import users
-from hexhub.domain.core import audit, audit_params, mail_queue
+from hexhub.domain.accounts import sessions, users
+from hexhub.domain.core import audit, audit_params, change_notices, mail_queue
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.crypto import one_time_password
 from hexhub.schema import TwoFactor
@@ -49,14 +50,24 @@ def confirm(
     secret: bytes,
     recovery_hashes: tuple[str, ...],
     now: datetime,
+    *,
+    keep: str | None = None,
 ) -> None:
-    """Enable the second factor after the caller verified a code for `secret`. Raises NotFound."""
+    """Enable the second factor after the caller verified a code for `secret`. Raises NotFound.
+
+    Browser sessions other than `keep` never presented it, and are revoked.
+    """
     row = tx.get(TwoFactor, username)
     if row is None or row.secret != secret:
         raise NotFound
     tx.put(msgspec.structs.replace(row, confirmed=True, recovery_hashes=recovery_hashes))
     audit.record(tx, origin, "security.update", audit_params.user(users.find(tx, username)), now)
     _notify(tx, username, "two_factor_enabled", now)
+    for session in sessions.live(tx, f"user:{username}", now):
+        if session.kind == sessions.BROWSER and session.id != keep:
+            sessions.revoke(tx, origin, session.owner, session.id, now)
+            text = "Your other browser sessions were revoked."
+            change_notices.add(tx, ChangeNotice(NoticeKind.ENDED_SESSIONS, text, level="note"))
 
 
 def rotate_recovery_codes(

@@ -1,4 +1,4 @@
-"""Moves a package's deny rules, and the marks of its items that hub.yaml manages.
+"""Moves a package's deny rules, and the marks of its publishers that hub.yaml manages.
 
 Neither table is keyed by package, so `table_lifecycles` cannot declare this.
 """
@@ -81,6 +81,8 @@ def move(
     for kind, before, after in items:
         if (row := get_managed(tx, kind, before)) is not None:
             tx.delete(row)
-            tx.put(managed_row(kind, after, now))
+            # The file does not name the target yet, so the next prune deletes what is managed there.
+            if kind == "publisher":
+                tx.put(managed_row(kind, after, now))
             managed.add(kind)
     return [rule.id for rule in rules], sorted(managed)

@@ -134,7 +134,8 @@ async def move(call: Call, *, to: str) -> object:
     if kinds := moved.get("managed"):
         warnings.append(
             f"hub.yaml manages items of this package ({', '.join(kinds)}). Move their entries "
-            f"from {repository} to {to}, or the next prune deletes them."
+            f"from {repository} to {to}. Until then, its protections remain but are unmanaged"
+            + (", and the next prune deletes its publishers." if "publisher" in kinds else ".")
         )
     return {"repository": to, "name": name, "warnings": warnings} | moved
 

@@ -124,6 +124,7 @@ async def confirm(call: Call) -> StreamResponse:
         factor.secret,
         tuple(otp.recovery_hash(call.hub, code) for code in codes),
         call.now,
+        keep=require_session(call)[1].id,
     )
     return pages.page(
         "user/dashboard_recovery.html", codes=codes, fresh=True, back=enrollment.return_path(call)
