@@ -156,11 +156,13 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
 @package.command("approve")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
+@click.option("--checksum", help="Refuse if the tarball no longer has this reviewed checksum.")
 @as_json
 @click.pass_obj
-def approve(options: Options, name: str, version: str, as_json: bool) -> None:
+def approve(options: Options, name: str, version: str, checksum: str | None, as_json: bool) -> None:
     """Publish a staged release, bypassing any remaining approvals."""
-    value = options.request("POST", _decision(name, version, "approve"))
+    body = None if checksum is None else {"checksum": checksum}
+    value = options.request("POST", _decision(name, version, "approve"), body=body)
     show(value, as_json, f"Published {name} {version}")
 
 

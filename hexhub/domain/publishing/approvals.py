@@ -25,6 +25,7 @@ from hexhub.domain.catalog import owners, packages, publishing_rules
 from hexhub.domain.core import (
     audit,
     audit_params,
+    change_notices,
     cluster_version,
     governance,
     mail_queue,
@@ -40,12 +41,12 @@ from hexhub.domain.publishing import (
     ci_starters,
     docs,
     releases,
+    reviewers,
     secret_scans,
 )
 from hexhub.domain.publishing.admission import Action, Settings, Submission, UpstreamLookup
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.releases import Published
-from hexhub.domain.trusted_publishing import ci_logins
 from hexhub.errors import Forbidden, Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
@@ -64,8 +65,6 @@ STAGED_MAX = 200
 BATCH_MAX = 50
 REASON_LENGTH_MAX = 1_000
 EXPIRED = "it was not approved within 30 days"
-BY_OWNERS = "only full owners and organization administrators can approve releases"
-BY_A_PERSON = "only a user can approve a release, not an organization key or a CI job"
 NO_DOCS = "none"
 """The docs checksum of a release without docs."""
 
@@ -252,53 +251,6 @@ def _maintains(view: View, actor: Actor, repository: str, name: str) -> bool:
     return permissions.is_owner(view, actor, repository, name, "maintainer")
 
 
-def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
-    """The reason why the actor cannot approve a release, or None."""
-    user = actor.user
-    if user is None or actor.is_job:
-        return BY_A_PERSON
-    if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
-        return BY_OWNERS
-    return _independence_problem(view, actor, row)
-
-
-def rejection_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
-    """The reason why the actor cannot reject a release, or None."""
-    if actor.user is None:
-        return BY_A_PERSON
-    if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
-        return "only full owners and organization administrators can reject releases"
-    return None
-
-
-def _independence_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
-    """The creator of a colleague's key may know its secret, so every accountable user counts."""
-    logins = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
-    authors = {*row.closed_to, *ci_starters.mapped_users(view, row)}
-    own = actor.name in authors or any(ci_logins.matches_profile(actor.user, x) for x in logins)
-    if own:
-        return (
-            "you uploaded it, started its CI run or set up the credential that published it; "
-            "ask another person to review it"
-        )
-    if others := sorted(authors.intersection(actor.accountable)):
-        return f"{others[0]} created this key and is an author of the release; use your own key"
-    if publishing_rules.requires_ci_mapping(view, row.repository, row.package):
-        for starter in ci_starters.unidentified(view, row):
-            if starter.issuer is None:
-                return (
-                    "it was uploaded with an organization key, which identifies no user; "
-                    "publish it again with a trusted publisher or a personal key"
-                )
-            if starter.map_command is None:
-                return "its CI token names no user; only the operator can approve it, on a node"
-            return (
-                "the user who started its CI run is not identified; "
-                f"ask a hub administrator to run: {starter.map_command}"
-            )
-    return None
-
-
 def approve(
     tx: Transaction,
     origin: Origin,
@@ -317,7 +269,7 @@ def approve(
     tx.mark_revocation()  # Not a revocation, but no member may return 404 for the release.
     row = find(tx, repository, name, version)
     if not origin.operator:
-        if (problem := approval_problem(tx, origin.actor, row)) is not None:
+        if (problem := reviewers.approval_problem(tx, origin.actor, row)) is not None:
             raise Forbidden(problem)
         assert origin.actor.user is not None
         if origin.actor.user.username in row.approvals:
@@ -325,7 +277,7 @@ def approve(
                 "you have already approved this release; another user must approve it"
             )
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
-    elif origin.actor.user and (problem := _independence_problem(tx, origin.actor, row)):
+    elif origin.actor.user and (problem := reviewers.independence_problem(tx, origin.actor, row)):
         raise Forbidden(problem)
     _check_reviewed(row, reviewed)
     _check_admission(tx, row, settings, now)
@@ -413,7 +365,7 @@ def reject(
 ) -> None:
     """Delete a staged release and notify its submitter. Raises NotFound, Forbidden, Invalid."""
     row = find(tx, repository, name, version)
-    if not origin.operator and (refusal := rejection_problem(tx, origin.actor, row)):
+    if not origin.operator and (refusal := reviewers.rejection_problem(tx, origin.actor, row)):
         raise Forbidden(refusal)
     problem = validation.text(reason)
     if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
@@ -487,7 +439,8 @@ def _stage_docs(
     )
     changed = _stage(tx, origin, "docs.stage", changed, now).row
     # Clients upload docs right after the tarball, which has already notified the approvers.
-    if row.docs_only or row.approvals:
+    before, after = (reviewers.of_release(tx, each).shortage for each in (row, changed))
+    if row.docs_only or row.approvals or (after and not before):
         _notify_approvers(tx, changed, now)
     return changed
 
@@ -573,10 +526,14 @@ def _values(row: StagedRelease, reason: str) -> dict[str, str]:
 
 
 def _notify_approvers(tx: Transaction, row: StagedRelease, now: datetime) -> None:
-    users = approvals_eligibility.approvers(tx, row.repository, row.package).difference(
-        row.closed_to
-    )
-    mail_queue.queue_for_users(tx, sorted(users), "release_staged", _values(row, ""), now)
+    """Request the approvals or, if too few users can give one, explain that to everyone involved."""
+    review, reason = reviewers.of_release(tx, row), ""
+    recipients = sorted(review.eligible)
+    if review.shortage is not None:
+        change_notices.add(tx, review.shortage)
+        reason = review.shortage.message
+        recipients = sorted(approvals_eligibility.approvers(tx, row.repository, row.package))
+    mail_queue.queue_for_users(tx, recipients, "release_staged", _values(row, reason), now)
 
 
 def _notify_submitter(

@@ -9,7 +9,7 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import provenance
-from hexhub.domain.publishing import approvals, approvals_results, releases, secret_scans
+from hexhub.domain.publishing import approvals, approvals_results, releases, reviewers, secret_scans
 from hexhub.errors import Forbidden, NotFound
 from hexhub.http import otp, responses
 from hexhub.http.call import Call
@@ -184,7 +184,7 @@ def _require(call: Call) -> None:
         except NotFound:
             # A maintainer can already see the release, so explain the refusal.
             if approvals.is_staged(view, call.actor, where, path["name"], path["version"]):
-                raise Forbidden(approvals.BY_OWNERS) from None
+                raise Forbidden(reviewers.BY_OWNERS) from None
             raise
         approvals.find(view, where, path["name"], path["version"])
     otp.require(call)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions
-from hexhub.domain.publishing import approvals
+from hexhub.domain.publishing import approvals, reviewers
 from hexhub.http.call import Call
 from hexhub.schema import PublishingRules, StagedRelease
 from hexhub.sites.web.common import flash
@@ -37,7 +37,7 @@ async def visible(call: Call, *prefix: str) -> list[Pending]:
             return None
         row = approvals.current(view, row)
         eligible = (
-            approvals.approval_problem(view, actor, row) is None and actor.name not in row.approvals
+            reviewers.approval_problem(view, actor, row) is None and actor.name not in row.approvals
         )
         return Pending(row, approvals.path_of(row), eligible)
 

@@ -7,10 +7,11 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import governance
-from hexhub.domain.publishing import secret_scans
+from hexhub.domain.publishing import reviewers, secret_scans
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -66,6 +67,9 @@ async def _page(
         ),
         approvals=APPROVALS,
         approvers=approvers,
+        ci_shortages=await table_scans.read_in_thread(
+            call.hub.store, reviewers.find_ci_shortages, found.name
+        ),
         marked=marked,
         errors=errors,
         **values,

@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
-from hexhub.domain.publishing import approvals, ci_starters, metadata_changes
+from hexhub.domain.publishing import approvals, ci_starters, metadata_changes, reviewers
 from hexhub.errors import Invalid
 from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
@@ -84,9 +84,10 @@ async def _page(call: Call, *, error_message: str = "", status: int = 200) -> Re
     published = await visibility.hosted_releases(hub, call.viewer, row.repository, row.package)
     before = _before(published.all, row)
     with hub.store.view() as view:
-        problem = approvals.approval_problem(view, call.actor, row)
-        may_reject = approvals.rejection_problem(view, call.actor, row) is None
+        problem = reviewers.approval_problem(view, call.actor, row)
+        may_reject = reviewers.rejection_problem(view, call.actor, row) is None
         package = packages.get(view, call.viewer, row.repository, row.package)
+        shortage = reviewers.of_release(view, row).shortage
         starters = ci_starters.of_release(view, row)
     show_docs = row.docs_only or call.query.get("show") == "docs"
     earlier, after = [await _files(call, each, docs=show_docs) for each in (before, row.release)]
@@ -98,6 +99,7 @@ async def _page(call: Call, *, error_message: str = "", status: int = 200) -> Re
         row=row,
         before=before,
         problem=problem,
+        shortage=shortage,
         may_reject=may_reject,
         starters=starters,
         error_message=error_message,

@@ -11,7 +11,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
 from hexhub.domain.catalog import downloads, owners, package_history, packages, publishing_rules
 from hexhub.domain.core import audit, provenance
-from hexhub.domain.publishing import secret_scans
+from hexhub.domain.publishing import reviewers, secret_scans
 from hexhub.domain.publishing.releases import REASONS
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
@@ -185,6 +185,9 @@ async def _manage(
     if not values["may_manage"]:
         raise NotFound
     package = found.package
+    shortages = await table_scans.read_in_thread(
+        call.hub.store, reviewers.find_ci_shortages, package.repository, package.name
+    )
     with call.hub.store.view() as view:
         return {
             "owners": _owners(view, package),
@@ -192,6 +195,7 @@ async def _manage(
             "publishers": publishers.of_package(view, package.repository, package.name),
             "issuers": trusted_publishing_form.selectable_issuers(view),
             "approvers": approvals_eligibility.approvers(view, package.repository, package.name),
+            "ci_shortages": shortages,
             "reasons": REASONS,
             "marked": list(secret_scans.flagged_scans(view, package.repository, package.name)),
             "full_owner": permissions.is_owner(

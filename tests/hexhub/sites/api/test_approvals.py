@@ -14,7 +14,7 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
-from hexhub.domain.publishing import approvals
+from hexhub.domain.publishing import approvals, reviewers
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import (
     Mail,
@@ -126,7 +126,7 @@ async def test_publishers_and_non_owners_cannot_approve_a_release(
     await hub.hub.store.transact(add, OPERATOR, "acme", "writer", "write", hub.hub.now())
     for act in ("approve", "reject"):
         refused = await writer(f"{core.api}/releases/1.1.0", act, reason="no")
-        expected = permissions.NOT_ALLOWED if core.is_public else approvals.BY_OWNERS
+        expected = permissions.NOT_ALLOWED if core.is_public else reviewers.BY_OWNERS
         assert (refused.status, refused.value["message"]) == (403, expected)
 
 
@@ -146,10 +146,10 @@ async def test_publisher_creator_and_run_starter_cannot_approve(
         assert row.closed_to == ("mara",)
         user = view.get(User, "olaf")
         assert user is not None
-        assert approvals.approval_problem(view, Actor(user=user), row) is None
+        assert reviewers.approval_problem(view, Actor(user=user), row) is None
         handles = {"GitHub": "https://github.com/olaf-k"}
         known = msgspec.structs.replace(user, handles=handles)
-        assert "another person" in str(approvals.approval_problem(view, Actor(user=known), row))
+        assert "another person" in str(reviewers.approval_problem(view, Actor(user=known), row))
 
 
 @pytest.mark.parametrize("exchanged", [False, True])
