@@ -74,6 +74,8 @@ async def change_owners(site: Site) -> None:
     await site.form(f"{MANAGE}/owner", {"who": BUSY, "level": "full"})
     await site.form(f"{MANAGE}/disown", {"who": BUSY})
     await site.api("PUT", f"{PACKAGE}/owners/{BUSY}", {})
+    await site.operator("PUT", f"{PACKAGE}/owners/{BUSY}")
+    await site.form(f"/admin/packages{MANAGE.removeprefix('/manage')}/owner", {"who": BUSY})
     await site.operator("DELETE", f"{PACKAGE}/owners/{BUSY}")
 
 

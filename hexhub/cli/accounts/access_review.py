@@ -34,6 +34,10 @@ def format_report(report: dict[str, Any]) -> str:
         rows = [tuple(_cell(field, row.get(field)) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
         parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
+    if orphaned := report.get("orphaned_packages"):  # absent before 0.8.0
+        rows = [(row["name"], with_hub(row["next_step"])) for row in orphaned]
+        table = format_table(rows, ("NAME", "REASSIGN WITH"))
+        parts.append(f"Packages without an active full owner\n{table}")
     return "\n\n".join(parts)
 
 

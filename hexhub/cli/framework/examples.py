@@ -79,6 +79,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "org member remove": ("acme nora",),
     "org member role": ("acme nora admin",),
     "org publishing": ("acme --approvals 1 --secret-scan block",),
+    "package add-owner": ("hexpm/acorn mara",),
     "package allow": ("acme/jason", "hexpm/plug --wins own"),
     "package approve": ("acme/core 1.2.0",),
     "package export": ("/srv/hex", "/srv/hex --repository acme", "hosted --lock mix.lock"),

@@ -29,8 +29,8 @@ _SUBCOMMANDS = {
     "org": "create delete list publishing",
     "org invitation": "list send withdraw",
     "org member": "add list remove role",
-    "package": "allow allowed approve clashes disallow export list move publishing reject release "
-    "remove remove-owner reserve reserved scan staged",
+    "package": "add-owner allow allowed approve clashes disallow export list move publishing "
+    "reject release remove remove-owner reserve reserved scan staged",
     "policy": "delete list put",
     "publisher": "add list only remove",
     "quota": "list remove set",

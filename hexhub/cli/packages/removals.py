@@ -1,4 +1,4 @@
-"""Commands that move packages, or remove packages, owners and organizations."""
+"""Commands that move packages, change their owners, or remove packages and organizations."""
 
 from __future__ import annotations
 
@@ -89,6 +89,21 @@ def show_removal(value: dict[str, Any], as_json: bool) -> None:
     if problem := value.get("erasure_problem"):
         warning = f"its files are not deleted yet, because {problem}. See `hexhub doctor`."
         click.echo(f"hexhub: warning: {warning}", err=True)
+
+
+@package.command("add-owner")
+@click.argument("package_name", metavar="REPOSITORY/NAME")
+@click.argument("username")
+@as_json
+@click.pass_obj
+def package_add_owner(options: Options, package_name: str, username: str, as_json: bool) -> None:
+    """Add a full owner to a package.
+
+    If a public package has no active full owner, USERNAME can also be an organization, which
+    replaces all owners.
+    """
+    value = options.request("PUT", f"{_path(package_name)}/owners/{quote_segment(username)}")
+    show(value, as_json, f"{value['username']} is a full owner of {package_name}")
 
 
 @package.command("remove-owner")

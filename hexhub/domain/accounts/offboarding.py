@@ -7,22 +7,25 @@ neither reads those nor conflicts with new ones.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import approvals_eligibility, grant_kinds
+from hexhub.domain.accounts import approvals_eligibility, grant_kinds, orphaned_packages
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import audit, change_notices, mail_queue
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
+from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import PUBLIC, FormerMember, Invitation, Link, Membership, Owner, Publisher, User
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
+PACKAGES_MAX = 200
+"""Packages whose owners the transaction reads. The notices and `user access` cover all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +55,8 @@ class OffboardingReport:
     password_links: tuple[str, ...] = ()
     ownerships: tuple[Ownership, ...] = ()
     """Reported but not deleted, so that a directory's mistake stays reversible."""
+    orphaned: tuple[str, ...] = ()
+    """The user's public packages that have no active full owner."""
     not_removed: str | None = None
     """Why a request to remove a member did not end a membership. Callers must show this."""
 
@@ -104,6 +109,7 @@ def offboard(
         tuple(each for report in reports for each in report.remaining),
         tuple(each for report in reports for each in report.password_links),
         tuple(each for report in reports for each in report.ownerships),
+        tuple(each for report in reports for each in report.orphaned),
     )
 
 
@@ -126,10 +132,13 @@ def _offboard_from(
         tuple(entry.grant for entry in created if _keeps_working(entry)),
         tuple(row.username for row in canceled if isinstance(row, Link)),
         remaining_ownerships(tx, username, organization) if organization else (),
+        () if organization else tuple(orphaned_packages.of_user(tx, username, PACKAGES_MAX)),
     )
     if report != OffboardingReport():
         _announce(tx, origin, username, organization, report, now)
         add_notices(tx, username, report)
+    if organization == HUB:
+        _warn_of_orphans(tx, username, report.orphaned)
     return report
 
 
@@ -152,6 +161,18 @@ def add_notices(tx: Transaction, username: str, report: OffboardingReport) -> No
         change_notices.add(tx, notice)
 
 
+def _warn_of_orphans(tx: Transaction, username: str, known: tuple[str, ...]) -> None:
+    kind = NoticeKind.ORPHANED_PACKAGE
+
+    def find(view: View) -> Iterator[ChangeNotice]:
+        # A deleted user owns nothing after the commit.
+        for package in (*known, *orphaned_packages.of_user(view, username)):
+            step = f"A hub administrator can run: {orphaned_packages.command(package)}"
+            yield ChangeNotice(kind, f"{package} has no active full owner.", step)
+
+    change_notices.add(tx, Lookup(kind, find))
+
+
 def _keeps_working(entry: Entry) -> bool:
     """A trusted publisher that acts for its own creator stops with that account."""
     personal = isinstance(entry.row, Publisher) and entry.row.acts_for == entry.grant.created_by
@@ -168,6 +189,7 @@ def _announce(
 ) -> None:
     listed = _truncate([grant.label for grant in report.remaining])
     owned = _truncate([each.package for each in report.ownerships])
+    orphaned = _truncate(list(report.orphaned))
     params = {
         "username": username,
         "canceled_invitations": len(report.invitations),
@@ -175,16 +197,17 @@ def _announce(
         "canceled_password_links": len(report.password_links),
         "remaining": listed,
         "remaining_ownerships": owned,
+        "orphaned_packages": orphaned,
     }
     audit.record(tx, origin, "user.offboard", params, now, organization=organization or None)
-    if not listed and not owned:
+    if not (listed or owned or orphaned):
         return
     values = {"organization": organization, "username": username, "name": ", ".join(listed)}
     commands = _truncate([each.command for each in report.ownerships])
     values |= {f"line{n:02}": command for n, command in enumerate(commands)}
     recipients = [organization]
     if organization == HUB:
-        values |= {"organization": "the hub", "hub": "yes"}
+        values |= {"organization": "the hub", "hub": "yes", "orphaned": ", ".join(orphaned)}
         recipients = [user.username for user in tx.scan(User) if user.admin]
     mail_queue.queue_for_users(
         tx, recipients, "member_keys_left", values, now, about=[organization]

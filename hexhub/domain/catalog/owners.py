@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import organizations, permissions, users
+from hexhub.domain.accounts import organizations, orphaned_packages, permissions, users
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
@@ -95,38 +95,56 @@ def put(
     return owner
 
 
-def assign_at_publish(
-    tx: Transaction,
-    origin: Origin,
-    repository: str,
-    name: str,
-    organization: str,
-    now: datetime,
-    *,
-    is_new: bool,
-) -> None:
-    """Transfer a new public package to the organization that its upload names.
+def assign(
+    tx: Transaction, origin: Origin, repository: str, name: str, who: str, now: datetime
+) -> Owner:
+    """Add a full owner as an administrator. An organization can take over an orphaned package.
+
+    Raises NotFound, Invalid.
+    """
+    _writable(tx, origin, repository, name)
+    try:
+        account = resolve(tx, who)
+    except NotFound:
+        raise Invalid({"username": "unknown user"}) from None
+    if isinstance(account, User) and account.disabled:
+        raise Invalid({"username": "is suspended or disabled: choose an active user"})
+    transfer = isinstance(account, Organization)
+    if transfer and not (repository == PUBLIC and orphaned_packages.is_orphaned(tx, name)):
+        raise Invalid(
+            {"username": "must be a user, unless a public package has no active full owner"}
+        )
+    return put(tx, origin, repository, name, who, FULL, transfer=transfer, now=now)
+
+
+def first_organization(
+    view: View, actor: Actor, repository: str, name: str, organization: str | None
+) -> str | None:
+    """Return the organization that is to own a new public package: the named one, or the key's.
 
     Such a release is never staged. Any other upload can only confirm the package's organization.
     Raises Invalid, Forbidden.
     """
-    if governing_organization(tx, repository, name) == organization:
-        return
+    is_new = repository == PUBLIC and view.get(Package, repository, name) is None
+    if is_new and organization in (None, actor.organization):
+        return actor.organization
+    if organization is None or governing_organization(view, repository, name) == organization:
+        return None
     if repository != PUBLIC:
         raise Invalid({"owner": f"a private package belongs to {repository}: omit the owner"})
     if not is_new:
         advice = f"omit it, and run `mix hex.owner transfer {name} ORGANIZATION`"
         raise Invalid({"owner": f"applies only to the first release: {advice}"})
     try:
-        permissions.require_write(origin.actor, administration=True)
+        permissions.require_write(actor, administration=True)
     except Unauthenticated:
         raise Forbidden(
             "this key cannot transfer a package to an organization: "
             "use a key with the publish preset, or omit the owner"
         ) from None
-    if len(organization) > validation.NAME_LENGTH_MAX or not tx.get(Organization, organization):
+    if len(organization) > validation.NAME_LENGTH_MAX or not view.get(Organization, organization):
         raise Invalid({"owner": "must be the name of an organization"})
-    put(tx, origin, repository, name, organization, FULL, transfer=True, now=now)
+    return organization
 
 
 def remove(

@@ -45,17 +45,17 @@ def _applicable(view: View, repository: str, package: str) -> tuple[PublishingRu
     return inherited(view, repository, package), get_rules(view, repository, package)
 
 
-def secret_scan(view: View, repository: str, package: str, default: str) -> str:
-    """Return the governing organization's secret scan mode, or else the hub's default."""
-    mode = inherited(view, repository, package).secret_scan or default
+def secret_scan(
+    view: View, repository: str, package: str, default: str, owner: str | None = None
+) -> str:
+    """Return the governing organization's secret scan mode, or else the hub's default.
+
+    `owner` is the organization that is to own a new public package.
+    """
+    rules = get_rules(view, owner) if owner else inherited(view, repository, package)
+    mode = rules.secret_scan or default
     # Any user can create an organization, so none may weaken the scan of the public repository.
     return max(mode, default, key=_BY_STRICTNESS.index) if repository == PUBLIC else mode
-
-
-def secret_scan_for_owner(view: View, organization: str, mode: str) -> str:
-    """Return the mode for a public package that this release transfers to an organization."""
-    own = get_rules(view, organization, "").secret_scan or mode
-    return max(mode, own, key=_BY_STRICTNESS.index)
 
 
 def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:

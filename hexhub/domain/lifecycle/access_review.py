@@ -11,7 +11,14 @@ from datetime import datetime
 from typing import Any
 
 from cluster import View
-from hexhub.domain.accounts import grant_kinds, grants, invitations, organizations, users
+from hexhub.domain.accounts import (
+    grant_kinds,
+    grants,
+    invitations,
+    organizations,
+    orphaned_packages,
+    users,
+)
 from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
 from hexhub.domain.accounts.offboarding import Ownership
@@ -62,6 +69,10 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
         "admin": user is not None and user.admin,
         "organizations": [_membership(view, row) for row in members],
         "packages": list(_packages(view, name, members)),
+        "orphaned_packages": [
+            {"name": each, "next_step": orphaned_packages.command(each)}
+            for each in orphaned_packages.of_user(view, name)
+        ],
         "keys": [_key(view, key) for key in keys.live(view, owner, now)],
         "sessions": [
             {"kind": row.kind, "name": row.name or row.user_agent, "expires_at": row.expires_at}

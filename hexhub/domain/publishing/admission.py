@@ -90,6 +90,8 @@ class Submission:
     replace: bool = False
     upstream: UpstreamLookup = NO_UPSTREAM
     publisher: Actor | None = None
+    owner: str | None = None
+    """The organization that is to own a new public package."""
 
 
 def check(view: View, submission: Submission) -> None:
@@ -230,7 +232,10 @@ def _check_quota(view: View, submission: Submission, package: Package | None) ->
 
 def _check_secrets(view: View, submission: Submission, _: Package | None) -> None:
     release, scan, default = submission.release, submission.scan, submission.settings.secret_scan
-    if publishing_rules.secret_scan(view, release.repository, release.package, default) != "block":
+    mode = publishing_rules.secret_scan(
+        view, release.repository, release.package, default, submission.owner
+    )
+    if mode != "block":
         return
     if scan is not None and scan.found:
         raise Invalid({"files": secret_scans.blocked_message(scan.found)})

@@ -106,14 +106,25 @@ def publish(
     name, scan = candidate.name, search.row if search is not None else None
     permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
     cascade.clear_unowned_name(tx, repository, name, now)
+    owner = owners.first_organization(tx, origin.actor, repository, name, owner)
+    # Any user can name an organization, whose webhooks may start a deployment.
+    is_member = owner is not None and permissions.has_role(tx, origin.actor, owner, "read")
     earlier = tx.get(Release, repository, name, candidate.version)
     release = releases.new_release(origin.actor, repository, candidate, earlier, now)
     sources = (release.provenance,)
     submission = Submission(
-        Action.PUBLISH, release, now, settings, sources, scan, replace, upstream, origin.actor
+        Action.PUBLISH,
+        release,
+        now,
+        settings,
+        sources,
+        scan,
+        replace,
+        upstream,
+        origin.actor,
+        owner,
     )
     admission.check(tx, submission)
-    is_new = tx.get(Package, repository, name) is None
     result: Published | Staged
     if needed := publishing_rules.approvals(tx, repository, name):
         row = _new_row(release, candidate.meta, needed, now)
@@ -124,12 +135,22 @@ def publish(
     else:
         if (superseded := tx.get(StagedRelease, repository, name, release.version)) is not None:
             tx.delete(superseded)
-        result = releases.put(tx, origin, release, candidate.meta, upstream.clash, now)
+        result = releases.put(
+            tx,
+            origin,
+            release,
+            candidate.meta,
+            upstream.clash,
+            now,
+            organization=owner if is_member else None,
+        )
         package = result.package
         releases.notify_owners(tx, package, release, now)
-    if owner is not None:
-        owners.assign_at_publish(tx, origin, repository, name, owner, now, is_new=is_new)
-    if scan is not None:
+    if scan is not None and not is_member:
+        secret_scans.publish(tx, origin, package, release, scan, now)
+    if owner is not None and owner != origin.actor.organization:
+        owners.put(tx, origin, repository, name, owner, owners.FULL, transfer=True, now=now)
+    if scan is not None and is_member:  # after the transfer, so that the organization is notified
         secret_scans.publish(tx, origin, package, release, scan, now)
     return result
 

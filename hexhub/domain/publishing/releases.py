@@ -81,10 +81,12 @@ def put(
     details: audit.Params | None = None,
     *,
     staged_at: datetime | None = None,
+    organization: str | None = None,
 ) -> Published:
     """Write a release that passed `admission.check`, and create its package if necessary.
 
-    `details` are added to the audit record.
+    `details` are added to the audit record. `organization` receives that event before it owns
+    the package.
     """
     repository, name = release.repository, release.package
     package = tx.get(Package, repository, name)
@@ -122,7 +124,9 @@ def put(
     if new and package.trusted_only:
         publishing_rules.set_trusted_only(tx, repository, name, True, now)
     params = audit_params.release(package, release) | (details or {})
-    audit.record(tx, origin, "release.publish", params, now, package=package)
+    audit.record(
+        tx, origin, "release.publish", params, now, package=package, organization=organization
+    )
     return Published(package, release, replaced=earlier is not None)
 
 

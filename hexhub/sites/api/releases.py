@@ -8,7 +8,7 @@ from datetime import date
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import downloads
+from hexhub.domain.catalog import downloads, owners
 from hexhub.domain.core import validation
 from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import (
@@ -153,6 +153,10 @@ async def _publish(
         # Before the upstream lookup, which must not see the names of private packages.
         with hub.store.view() as view:
             candidate = requirements.resolve(view, repository(call), candidate)
+    with hub.store.view() as view:
+        organization = owners.first_organization(
+            view, call.actor, repository(call), candidate.name, owner
+        )
     storing = secret_scanning.ScannedUpload(
         hub,
         repository(call),
@@ -160,7 +164,7 @@ async def _publish(
         spooled,
         call.actor.name or "",
         scanned,
-        owner and owner.lower(),
+        organization,
     )
     arguments = (
         call.origin,

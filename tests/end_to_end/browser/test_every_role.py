@@ -72,6 +72,7 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) ->
         "/admin/names/reserve": {"pattern": "internal_*"},
         "/admin/notice": {"text": "Maintenance on Monday"},
         "/admin/organizations/{name}/members": {"who": "outsider"},
+        "/admin/packages/{repository}/{name}/owner": {"who": "colleague"},
         "/admin/packages/{repository}/{name}/remove": {"confirm": page.url.rpartition("/")[2]},
         "/admin/rules": {"name": "jason", "version": "1.4.0"},
         "/admin/users/new": account,

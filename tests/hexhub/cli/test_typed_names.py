@@ -203,6 +203,7 @@ CASES = [
     ),
     Case("package move {} hexpm", f"POST {PACKAGE}/move", HOSTED, MISSING),
     Case(
+        "package add-owner {} olaf",
         "package remove-owner {} olaf",
         f"DELETE {PACKAGE}/owners/{{who}}",
         HOSTED,

@@ -181,6 +181,7 @@ WRITE = (
     "PUT /quotas/{repository}",
     "DELETE /quotas/{repository}",
     "POST /repos/{repository}/packages/{name}/move",
+    "PUT /repos/{repository}/packages/{name}/owners/{who}",
     "DELETE /repos/{repository}/packages/{name}/owners/{who}",
     "PATCH /repos/{repository}/packages/{name}/publishing",
     "POST /repos/{repository}/packages/{name}/releases/{version}/remove",

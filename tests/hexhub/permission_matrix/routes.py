@@ -744,6 +744,7 @@ ADMINISTRATION = {
     "POST /repositories/quota": expect(OPERATOR, fields={"repository": "acme"}),
     "GET /packages": expect(OPERATOR),
     "GET /packages/{repository}/{name}": expect(OPERATOR),
+    "POST /packages/{repository}/{name}/owner": expect(OPERATOR),
     "POST /packages/{repository}/{name}/remove": expect(OPERATOR),
     "GET /secrets": expect(OPERATOR),
     "POST /secrets/scan": expect(OPERATOR),

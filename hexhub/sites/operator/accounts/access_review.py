@@ -27,7 +27,7 @@ OWNERSHIP = "{package: str, username: str, level: str, command: str}"
     groups: [str]}], packages: [{name: str, level: str, through=owning_organization: str|null,
     command: str|null}], keys: [{name: str, permissions: [str], last_used_at: time|null,
     expires_at: time|null}], sessions: [{kind: str, name: str|null, expires_at: time}],
-    approvals: array}""",
+    approvals: array, orphaned_packages: [{name: str, next_step: str}]}""",
         {"grants": [GRANT]},
     )
 )

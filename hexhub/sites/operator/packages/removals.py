@@ -99,6 +99,17 @@ async def remove_package(call: Call, *, reason: str) -> object:
     return {"repository": repository, "name": name} | _erasure(call)
 
 
+@routes.put(f"{PACKAGE}/owners/{{who}}", allow=WRITE)
+@Spec(returns="{repository: str, name: str, username: str}")
+async def add_owner(call: Call) -> object:
+    """Add a full owner. An organization replaces the owners of an orphaned public package."""
+    repository, name, who = call.path["repository"], call.path["name"], call.path["who"]
+    owner = await call.hub.store.transact(
+        owners.assign, operator_origin(call), repository, name, who, call.now
+    )
+    return {"repository": repository, "name": name, "username": owner.username}
+
+
 @routes.delete(f"{PACKAGE}/owners/{{who}}", allow=WRITE)
 @Spec(returns="{repository: str, name: str, username: str}")
 async def remove_owner(call: Call) -> object:

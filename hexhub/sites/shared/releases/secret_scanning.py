@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from functools import partial
 
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import validation
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.secret_scans import RunningScan
@@ -40,11 +39,10 @@ class ScannedUpload:
         self._hub, self._spooled, self._account = hub, spooled, account
         with hub.store.view() as view:
             self._mode = publishing_rules.secret_scan(
-                view, repository, candidate.name, hub.access_settings.secret_scan
+                view, repository, candidate.name, hub.access_settings.secret_scan, owner
             )
             self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
-            if owner and validation.username(owner) is None:
-                self._mode = publishing_rules.secret_scan_for_owner(view, owner, self._mode)
+            if owner:
                 self._ignore += publishing_rules.get_rules(view, owner).secret_scan_ignore
         if self._ignore:
             scanned = None  # That scan ran before the package and its exemptions were known.

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.accounts import orphaned_packages
 from hexhub.domain.catalog import owners
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules, upstream_names
@@ -111,6 +113,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         if package is None:
             raise NotFound(f"Package {name[:100]} was not found in {repository[:100]}.")
         found = owners.all_of(view, package)
+        is_orphaned = repository == PUBLIC and orphaned_packages.is_orphaned(view, name)
         allowed = view.get(AllowedName, name, repository)
         retains_name = removals.retains_name(view, repository, name)
         public = (
@@ -127,12 +130,26 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
             *((each.version, each.version) for each in releases),
         ],
         owners=found,
+        is_orphaned=is_orphaned,
+        is_public=repository == PUBLIC,
         allowed=allowed,
         retains_name=retains_name,
         errors=errors,
         address=package_paths.package_path(repository, name) if public else None,
         size=sum(release.size for release in releases),
     )
+
+
+@routes.post("/packages/{repository}/{name}/owner", allow=pipeline.WRITE_ACCESS)
+async def add_owner(call: Call) -> StreamResponse:
+    """Add a full owner, for a package whose owners have left."""
+    repository, name, who = call.path["repository"], call.path["name"], form_text(call, "who")
+    origin = replace(call.origin, operator=True)
+    try:
+        await call.hub.store.transact(owners.assign, origin, repository, name, who, call.now)
+    except Invalid as error:
+        return await _package(call, form_errors.field_messages(error.errors, username="who"))
+    return pages.redirect(f"/admin/packages/{repository}/{name}", message="Owner added.")
 
 
 @routes.post("/packages/{repository}/{name}/remove", allow=pipeline.WRITE_ACCESS)

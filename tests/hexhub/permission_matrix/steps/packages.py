@@ -88,6 +88,8 @@ async def change_owners(probe):
     await probe.post(
         "/api/admin/import/owner?repository=acme", {"package": "sec", "username": "writer"}
     )
+    await probe.put(f"{ADMIN}/owners/writer", {})
+    await probe.post("/admin/packages/acme/sec/owner", {"who": "writer"})
     await probe.delete(f"{ADMIN}/owners/writer")
 
 
