@@ -174,6 +174,16 @@ paths:
               schema:
                 type: object
                 properties:
+                  warnings:
+                    description: Access that remains after the changes.
+                    type: array
+                    items:
+                      type: string
+                  notes:
+                    description: Unmanaged members and publishers, and side effects.
+                    type: array
+                    items:
+                      type: string
                   changes:
                     type: array
                     items:
