@@ -173,7 +173,8 @@ def covers(kind: str, broad: ExpectedClaims, narrow: ExpectedClaims) -> bool:
     """Whether every job that `narrow` lets publish also matches `broad`."""
     defaults = {PROTECTED: "true"} if kind == GITLAB else {}
     wanted, given = {**defaults, **broad.claims}, {**defaults, **narrow.claims}
-    is_opt_in = given.get("event_name") == "workflow_run" or restricted_event(kind, given)
+    event = given.get("event_name") or given.get("pipeline_source")
+    is_opt_in = event and (event == "workflow_run" or restricted_event(kind, given))
     if is_opt_in and not wanted.keys() & {"event_name", "pipeline_source"}:
         return False
     return (

@@ -91,6 +91,7 @@ class Invitation:
     sender: str
     role: str
     token_hash: str = field(repr=False)
+    recipient: str | None = None
     canceled: bool = False
 
 
@@ -112,6 +113,8 @@ class Model:
         self.password_links, self.scim_token_creator = [], None
         self.in_group = {"oidc": False, "scim": False}
         self.removed_by_scim = False
+        self.deleted = {}
+        """Whether the suspension remains, for each deleted user who has not returned."""
 
     # Permissions
 
@@ -193,6 +196,12 @@ class Model:
         self.in_group[source] = listed
         self.in_group["oidc"] &= not self.removed_by_scim
         self.roles[user] = "write" if any(self.in_group.values()) else None
+
+    def assign_role(self, user, role):
+        if self.roles[user] != role:
+            for invitation in self.invitations:
+                invitation.canceled |= invitation.recipient == user
+        self.roles[user] = role
 
     def remove_member(self, user):
         self.roles[user] = None

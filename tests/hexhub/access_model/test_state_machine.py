@@ -55,7 +55,9 @@ from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.ci_jobs import Job
 from tests.support.issuer import issuing
 
-ROLES = {"ann": "admin", "bob": "admin", "cyd": "write", "dee": None}
+ROLES = {"ann": "admin", "bob": "admin", "cyd": "write", "dee": None, "fay": "write"}
+BEFORE_SSO = "fay"
+"""This account is older than its SCIM user, and is never linked."""
 GROUP, IN_GROUP = "developers", "eli"
 """A mapped group, and the user whose only role comes from it."""
 NAMES, VERSIONS = ("core", "acorn"), ("1.0.0", "1.1.0")
@@ -136,6 +138,7 @@ class AccessControl(RuleBasedStateMachine):
             for each in self.credentials[-2:]:
                 assert self.attempt(each, "fetch named", None, PROBES["fetch named"], "GET")
         assert self._invite(bob, "admin")
+        assert self._invite(ann, "admin", "dee")
         assert self._toggle_hub_admin("ann")
         assert self._issue_password_link(self.admin_keys[0])
         assert self._generate_scim_token(self.admin_keys[0])
@@ -171,9 +174,10 @@ class AccessControl(RuleBasedStateMachine):
         self.root = self.wait(
             self.hub.user("root", admin=True, permissions=("api", "repositories", "hub"))
         )
+        self.wait(self.hub.user(BEFORE_SSO))
         for user in (*ROLES, IN_GROUP):
             assert self._provision(user, active=True)
-            assert self._link(user)
+            assert user == BEFORE_SSO or self._link(user)
         members = {user: role for user, role in ROLES.items() if role}
         self.wait(self.hub.organization(ORG, self.root, **members))
         assert self.operate(group_roles.put, GROUP, ORG, "write")
@@ -244,14 +248,17 @@ class AccessControl(RuleBasedStateMachine):
     @operation
     def invite(self, random):
         return self._invite(
-            self.pick_credential(random, "administer"), random.choice(("write", "admin"))
+            self.pick_credential(random, "administer"),
+            random.choice(("write", "admin")),
+            random.choice([None, *(user for user in ROLES if not self.model.roles[user])]),
         )
 
-    def _invite(self, credential, role):
-        body = {"email": f"guest{next(self.serial)}@example.org", "role": role}
+    def _invite(self, credential, role, recipient=None):
+        name = recipient or f"guest{next(self.serial)}"
+        body = {"email": f"{name}@example.org", "role": role}
         if done := self.attempt(credential, "administer", None, PROBES["administer"], json=body):
             token_hash = self.row(schema.Invitation, ORG, body["email"]).token_hash
-            self.model.invitations.append(Invitation(credential.owner, role, token_hash))
+            self.model.invitations.append(Invitation(credential.owner, role, token_hash, recipient))
         return done
 
     @operation
@@ -270,6 +277,44 @@ class AccessControl(RuleBasedStateMachine):
         return done
 
     @operation
+    def assign_role(self, random):
+        user, role = random.choice(list(ROLES)), random.choice(("read", "write", "admin"))
+        change = organizations.set_role if self.model.roles[user] else organizations.add_member
+        if done := self.operate(change, ORG, user, role):
+            self.model.assign_role(user, role)
+        return done
+
+    @operation
+    def delete_after_suspension(self, random):
+        user, source = f"gus{next(self.serial)}", random.choice((None, "administrator", "scim"))
+        if is_older := random.random() < 0.5:
+            self.wait(self.hub.user(user))
+        assert self._provision(user, active=True)
+        assert is_older or self._link(user)
+        if source == "scim":
+            assert self.operate(scim.delete_user, PROVIDER, user)
+        elif source:
+            assert self.operate(suspension.suspend, user)
+        assert self.operate(accounts.delete, user)
+        self.model.deleted[user] = source is not None
+        return True
+
+    @operation
+    def return_after_deletion(self, random):
+        if not self.model.deleted:
+            return False
+        user = random.choice(list(self.model.deleted))
+        if random.random() < 0.3:
+            assert self.operate(accounts.resume, user) == self.model.deleted[user]
+            self.model.deleted[user] = False
+        assert self._provision(user, active=True, login=f"{user}_again")
+        has_returned = self.row(schema.User, f"{user}_again") is not None
+        assert has_returned != self.model.deleted[user]
+        if has_returned:
+            del self.model.deleted[user]
+        return True
+
+    @operation
     def link_or_unlink(self, random):
         user = random.choice(list(ROLES))
         return self.operate(identities.unlink, user) or self._link(user)
@@ -279,7 +324,7 @@ class AccessControl(RuleBasedStateMachine):
             identities.link(tx, origin, username, PROVIDER, username, username, now)
             scim.record_claim(tx, PROVIDER, username, username, now)
 
-        return self.model.is_active(user) and self.operate(sign_in, user)
+        return user != BEFORE_SSO and self.model.is_active(user) and self.operate(sign_in, user)
 
     @operation
     def scim(self, random):
@@ -290,19 +335,21 @@ class AccessControl(RuleBasedStateMachine):
                 assert not own_token or "deleted" in self.model.blocked_by[user], "own token"
                 self.model.blocked_by[user].discard("scim")
             return done
+        before = self.row(schema.ScimUser, user)
         if random.random() < 0.5:
             done = self._provision(user, active=False)
         else:
             done = self.operate(scim.delete_user, PROVIDER, user)
-        if done:
+        if done and (user != BEFORE_SSO or (before and before.is_active)):
             self.model.block(user, "scim")
         return done
 
-    def _provision(self, user, *, active):
+    def _provision(self, user, *, active, login=None):
         before, now = self.row(schema.ScimUser, user), self.hub.hub.now()
         row = schema.ScimUser(
             id=user,
-            user_name=f"{user}@example.org",
+            user_name=f"{login or user}@example.org",
+            attributes={"emails": [{"value": f"{user}@example.org"}]} if login else {},
             external_id=user,
             active=active,
             version=before.version if before else 0,
@@ -384,10 +431,33 @@ class AccessControl(RuleBasedStateMachine):
         return done
 
     @operation
+    def move_and_prune(self, random):
+        package = self.model.packages[ORG, random.choice(NAMES)]
+        if not package.served:
+            return False
+        target, protections = (
+            self.model.packages[PUBLIC, package.name],
+            {package.name: {"trusted_only": True}},
+        )
+        self._apply(random, packages=protections)
+        package.trusted_only = True
+        if done := self._move(package):
+            self._apply(random, packages=protections)
+            assert self.row(schema.Package, PUBLIC, target.name).trusted_only
+        self._apply(random)
+        package.trusted_only = False
+        return done
+
+    @operation
     def apply_with_prune(self, random):
+        return self._apply(random)
+
+    def _apply(self, random, **items):
         users = [user for user in ROLES if self.model.is_active(user) and random.random() < 0.8]
         members = {user: random.choice(("write", "admin", "admin")) for user in users}
-        file = json.dumps({"organizations": {ORG: {"members": members | {"root": "admin"}}}})
+        file = json.dumps(
+            {"organizations": {ORG: {"members": members | {"root": "admin"}, **items}}}
+        )
         response = self.wait(
             self.root.put("/api/admin/configuration?prune=true", data=file.encode())
         )
@@ -395,7 +465,8 @@ class AccessControl(RuleBasedStateMachine):
         assert response.status == 200, response.body
         for user in self.model.in_file - members.keys():
             self.model.remove_member(user)
-        self.model.roles |= members
+        for user, role in members.items():
+            self.model.assign_role(user, role)
         self.model.in_file = set(members)
         return True
 
@@ -634,7 +705,9 @@ class AccessControl(RuleBasedStateMachine):
 
     @operation
     def move(self, random):
-        package = self.pick_package(random)
+        return self._move(self.pick_package(random))
+
+    def _move(self, package):
         target = self.model.packages[PUBLIC if package.private else ORG, package.name]
         if done := self.operate(
             package_moves.move, package.repository, package.name, target.repository
@@ -677,6 +750,14 @@ class AccessControl(RuleBasedStateMachine):
         with self.hub.hub.store.view() as view:
             report = access_review.of_user(view, self.model.scim_token_creator, self.hub.hub.now())
         assert "SCIM" in [grant["name"] for grant in report["grants"]]
+
+    @invariant()
+    def no_canceled_invitation_is_open(self):
+        with self.hub.hub.store.view() as view:
+            valid = {row.token_hash for row in invitations.pending(view, ORG, self.hub.hub.now())}
+        assert not [
+            each for each in self.model.invitations if each.canceled and each.token_hash in valid
+        ]
 
     @invariant()
     def authors_cannot_approve(self):

@@ -18,7 +18,7 @@ async def test_only_a_key_with_the_same_permissions_counts_as_a_replacement(scen
     await scene.run("key create nightly --org acme --preset fetch")
     scene.hub.clock.advance(60)
     created = await scene.run(f"key create nightly --org acme --preset {preset}")
-    assert created.err.startswith("note: the new key is named nightly-2")
+    assert created.err.startswith("note: The new key is named nightly-2")
     revoked = await scene.run("key revoke nightly --org acme")
     assert ("nightly-2" in revoked.err, "warning" in revoked.err) == (True, warns)
 

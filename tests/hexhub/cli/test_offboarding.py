@@ -139,7 +139,7 @@ async def test_doctor_lists_remaining_grants_until_the_printed_commands_are_run(
     for finding in reversed(findings):
         assert "vera is no longer a member" in finding["said"]
         command = finding["fix"].partition(": hexhub ")[2]
-        assert command in removed.out or "invitation" in command
+        assert command in removed.err or "invitation" in command
         words = shlex.split(command)
         confirm = ["--yes"] if "--yes" in (await node(*words, "--help")).out else []
         done = await node(*words, *confirm)
@@ -369,7 +369,7 @@ async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way
     assert await review(node, "packages") == []
 
     if way == "command":
-        output = (await node("org", "member", "remove", "acme", "olaf")).out
+        output = (await node("org", "member", "remove", "acme", "olaf")).err
     elif way == "api":
         output = (await node.mara.delete(f"{ORG}/members/olaf")).headers.get("x-hex-message", "")
     elif way == "group":

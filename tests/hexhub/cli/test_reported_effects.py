@@ -13,7 +13,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.download_history_search import Filter
 from hexhub.domain.core import cluster_version
-from hexhub.domain.sso import group_roles
+from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
 from hexhub.mirror.cache import cache_index
@@ -24,6 +24,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.hubs import AGENT
 from tests.hexhub.orphans import orphans
+from tests.hexhub.sites.api.ci_jobs import operate
 from tests.support.advisories import record
 
 __all__ = ["scene"]
@@ -169,10 +170,9 @@ async def test_a_move_carries_deny_rules_and_managed_items(scene):
     moved = await value(scene, "package move acme/billing zenith")
     assert await scene.fetch("zenith/billing") == 403
     assert moved["rules"] == ["deny Billing == 1.0.0"]
-    assert "next prune deletes them" in moved["warnings"][0]
-    pruned = await apply(scene, {"organizations": {"zenith": {"rules": items["rules"]}}}, "--prune")
+    assert "next prune deletes its publishers" in moved["warnings"][0]
+    pruned = await apply(scene, {"organizations": {"zenith": {}}}, "--prune")
     assert [each["item"] for each in pruned] == [
-        "package approvals zenith billing",
         "publisher zenith billing",
     ]
     assert (
@@ -384,12 +384,14 @@ async def test_a_form_that_changes_a_managed_item_names_the_file(scene):
     assert "hub.yaml manages" in page
 
 
-async def test_deleting_a_suspended_user_warns_that_the_suspension_ends(scene, monkeypatch):
-    monkeypatch.setattr(scene.hub.hub.auth.sso, "settings", Mock())
+async def test_deleting_a_suspended_user_notes_that_the_suspension_remains(scene):
     await scene.hub.user("vera")
-    assert "suspended" not in (await scene.run("user delete vera --dry-run")).err
+    await operate(scene.hub, identities.link, "vera", "https://sso.example.org", "1", "vera")
     await scene.run("user suspend vera")
-    assert "can create a new account" in (await scene.run("user delete vera --yes")).err
+    assert (await scene.run("user delete vera --yes")).err.startswith(
+        "note: vera remains suspended"
+    )
+    assert "Lifted the suspension" in (await scene.run("user resume vera")).out
 
 
 async def test_an_advisory_for_the_wrong_repository_names_its_likely_target(scene):
@@ -441,7 +443,7 @@ async def test_the_download_history_names_a_member_that_cannot_record(scene):
 )
 async def test_a_repeated_claim_or_a_wildcard_causes_a_warning(scene, claims, warns):
     added = await scene.run(f"publisher add acme/billing --claim repository=a/b --claim {claims}")
-    assert ("is not a wildcard" in added.err) == warns
+    assert ("claim matches only" in added.err) == warns
 
 
 @pytest.mark.parametrize("has_secrets", [True, False])

@@ -2,6 +2,7 @@
 
 import pytest
 
+from hexhub.schema import AuditRecord
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.api.approvers import olaf as olaf, require_approvals
 
@@ -90,3 +91,22 @@ async def test_the_first_release_has_its_organizations_secret_scan(mara):
 async def test_an_explicit_owner_causes_no_warning(mara):
     response = await publish(mara, "acme")
     assert (response.status, response.headers.get("X-Hex-Message")) == (201, None)
+
+
+async def test_an_organization_keys_first_release_has_its_secret_scan(hub, mara):
+    await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "block"})
+    key = await hub.key("acme", "api", organization=True)
+    assert (await key.publish(package("oak", text="AKIA" + "QZXJ4KWM7RTB2NVD"))).status == 422
+
+
+@pytest.mark.parametrize("is_member", [True, False])
+async def test_only_a_members_first_release_is_an_event_of_the_organization(hub, mara, is_member):
+    await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "warn"})
+    caller = mara if is_member else await hub.user("guest")
+    leaking = package("oak", text="AKIA" + "QZXJ4KWM7RTB2NVD")
+    assert (await caller.post("/api/publish?owner=acme", data=leaking)).status == 201
+    with hub.hub.store.view() as view:
+        found = [
+            row.organization for row in view.scan(AuditRecord) if row.action.startswith("release.")
+        ]
+    assert found == ["acme" if is_member else None] * 2

@@ -201,3 +201,10 @@ async def test_only_resending_a_verification_link_requires_no_enrollment(hub, br
     resent = await browser.send(page, f"{page}/resend")
     assert resent.location.startswith(f"{page}?sent=" if sends_link else "/dashboard/security")
     assert (await browser.send(page, f"{page}/remove")).location.startswith("/dashboard/security")
+
+
+async def test_enabling_two_factor_ends_the_other_browser_sessions(hub, browser):
+    other = Browser(hub)
+    await other.sign_in("mara", PASSWORD)
+    await _set_up(hub, browser)
+    assert [(await each.get("/dashboard")).status for each in (browser, other)] == [200, 303]

@@ -1,0 +1,126 @@
+"""Suspensions of accounts that are not linked to SSO, or that are deleted."""
+
+import pytest
+
+from hexhub.domain.accounts import suspension, users
+from hexhub.domain.lifecycle import accounts
+from hexhub.domain.sso import identities
+from hexhub.schema import FormerUser, Identity, ScimAccount
+from hexhub.sites.shared.accounts import sso_status
+from tests.hexhub.browser import Browser
+from tests.hexhub.sites.api.ci_jobs import operate
+from tests.hexhub.sites.scim.directory import PASSWORD, running_directory
+
+ADDRESS = "olaf@acme.example"
+
+
+@pytest.fixture
+async def scim(tmp_path):
+    async with running_directory(tmp_path) as scim:
+        yield scim
+
+
+async def update(scim, id, **value):
+    assert (await scim.change(f"/Users/{id}", {"op": "replace", "value": value})).status < 300
+
+
+async def leave(scim, id, way):
+    if way == "delete":
+        assert (await scim.send_request("DELETE", f"/Users/{id}")).status == 204
+    else:
+        await update(scim, id, active=False)
+
+
+async def works(key):
+    return (await key.get("/api/packages")).status == 200
+
+
+async def listed(scim, key):
+    return {each.name: each.reason for each in getattr(await sso_status.load(scim.hub.hub), key)}
+
+
+@pytest.mark.parametrize("way", ["deactivate", "delete"])
+async def test_an_account_from_before_sso_leaves_and_returns_with_its_directory_user(scim, way):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    id = await scim.add("olaf", "1")
+    await leave(scim, id, way)
+    assert not await works(olaf)
+    assert (await scim.sign_in("olaf", "1"))[1].status == 403
+    await (scim.add("olaf", "1") if way == "delete" else update(scim, id, active=True))
+    assert await works(olaf)
+    with scim.hub.hub.store.view() as view:
+        assert [*view.scan(Identity), *view.scan(ScimAccount)] == []
+
+
+async def test_each_source_lifts_only_its_own_suspension(scim):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    id = await scim.add("olaf", "1")
+    await update(scim, id, active=False)
+    await operate(scim.hub, suspension.suspend, "olaf")
+    await update(scim, id, active=True)
+    assert not await works(olaf)
+    await update(scim, id, active=False)
+    await operate(scim.hub, accounts.resume, "olaf")
+    await update(scim, id, active=True, externalId="a newcomer")
+    assert not await works(olaf)
+    await operate(scim.hub, accounts.resume, "olaf")
+    assert await works(olaf)
+
+
+@pytest.mark.parametrize("reason", ["unverified", "controlled", "already inactive"])
+async def test_an_address_does_not_always_suspend(scim, reason):
+    if reason == "controlled":
+        await scim.add("olaf", "2", userName="olaf")
+    else:
+        await scim.hub.user("olaf", address=ADDRESS, verified=reason != "unverified")
+    id = await scim.add("olaf", "1", active=reason != "already inactive")
+    found = (await listed(scim, "uncontrolled_accounts")).get("olaf", "")
+    assert (bool(found), "deactivated" in found) == (reason != "controlled", "inactive" in reason)
+    await leave(scim, id, "delete")
+    with scim.hub.hub.store.view() as view:
+        assert not users.find(view, "olaf").disabled
+
+
+@pytest.mark.parametrize("way", ["deactivate", "delete"])
+async def test_the_last_administrator_is_reported_until_suspended(scim, way):
+    olaf = await scim.hub.user("olaf", address=ADDRESS, admin=True)
+    await leave(scim, await scim.add("olaf", "1"), way)
+    await scim.hub.user("mara", admin=True)
+    assert await works(olaf)
+    assert list(await listed(scim, "deprovisioned_administrators")) == ["olaf"]
+    await operate(scim.hub, suspension.suspend, "olaf")
+    assert await listed(scim, "deprovisioned_administrators") == {}
+
+
+@pytest.mark.parametrize("origin", ["sso", "scim", "password"])
+async def test_a_suspension_outlives_its_account_until_it_is_lifted(scim, origin):
+    hub, browser = scim.hub, Browser(scim.hub)
+    admin = await hub.user("mara", admin=True, password=PASSWORD, permissions=("admin",))
+    if origin == "scim":
+        await leave(scim, await scim.add("olaf", "1"), "delete")
+    else:
+        await (scim.sign_in("olaf", "1") if origin == "sso" else hub.user("olaf", address=ADDRESS))
+        await operate(hub, suspension.suspend, "olaf")
+    await operate(hub, accounts.delete, "olaf")
+    claims = {"email": ADDRESS} if origin == "password" else {}
+    assert (await scim.sign_in("olaf2", "1", **claims))[1].status == 403
+    assert list(await listed(scim, "suspended_deleted_accounts")) == ["olaf"]
+    with hub.hub.store.view() as view:
+        assert ADDRESS not in repr(view.get(FormerUser, "olaf"))
+
+    if origin == "password":
+        await browser.sign_in("mara", PASSWORD)
+        await browser.send("/admin/users", "/admin/users/olaf/resume")
+    else:
+        assert (await scim.sign_in("newcomer", "2", email=ADDRESS))[1].status == 303
+        assert (await admin.post("/api/admin/users/olaf/resume")).value == {"deleted_user": "olaf"}
+    returned, _ = await scim.sign_in("olaf2", "1", **claims)
+    assert (await returned.get("/dashboard")).status == 200
+
+
+async def test_unlinking_does_not_readmit_a_user_whom_scim_deleted(scim):
+    id = await scim.add("olaf", "1")
+    await scim.sign_in("olaf", "1")
+    await leave(scim, id, "delete")
+    await operate(scim.hub, identities.unlink, "olaf")
+    assert (await scim.sign_in("olaf2", "1"))[1].status == 403
