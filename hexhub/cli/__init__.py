@@ -82,7 +82,7 @@ def hexhub(context: click.Context, /, **global_options: Any) -> None:
     the hub that --hub selects.
     Run `hexhub COMMAND --help` for options and examples.
     """
-    context.obj = node.Options(**global_options)
+    context.obj = node.Options(**global_options, with_hub=with_hub)
     context.call_on_close(context.obj.close)
 
 

@@ -102,7 +102,9 @@ class Operations:
                     raise
                 finished.add(locked.operation)
                 try:
-                    with change_notices.collecting():  # they are meant for another caller
+                    with change_notices.collecting(
+                        asyncio.current_task
+                    ):  # they are meant for another caller
                         await self._run_batches(locked.operation)
                 except Stuck:
                     raise locked from None

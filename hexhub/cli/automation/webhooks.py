@@ -12,7 +12,14 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import (
+    Failed,
+    Options,
+    as_json,
+    format_table,
+    quote_segment,
+    show,
+)
 
 FORMATS = ("json", "slack", "teams", "discord")
 TEST_S = 15.0
@@ -191,7 +198,7 @@ def secret(options: Options, id: str, org: str, as_json: bool) -> None:
     value = options.request(
         "POST", f"/hooks/{quote_segment(id)}/secret", query=_organization_query(org)
     )
-    click.echo(json.dumps(value, indent=2) if as_json else value["secret"])
+    show(value, as_json, value["secret"])
 
 
 @hook.command("remove")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -51,6 +51,8 @@ class Options:
     """The hub of `login --default`, if this command uses it."""
     is_hub_wide: bool = False
     """Whether the command has the same effect on every member."""
+    with_hub: Callable[[str], str] = str
+    """`follow_ups.with_hub`, which depends on this module."""
 
     def select_default_hub(self) -> None:
         """Select the hub of `login --default`, unless another target may be intended.
@@ -252,11 +254,12 @@ def show(value: object, as_json: bool, text: str) -> None:
 
 def print_warnings(value: object) -> None:
     """Print the `warnings` and `notes` of a result, or of each of its items. Both are optional."""
-    from hexhub.cli.framework.follow_ups import with_hub  # it imports this module
-
+    context = click.get_current_context(silent=True)
+    options = context.find_object(Options) if context else None
+    with_hub = options.with_hub if options else str
     for item in value if isinstance(value, list) else [value]:
-        for level in ("warning", "note") if isinstance(item, dict) else ():
-            texts = item.get(f"{level}s")
+        for level in ("warning", "note"):
+            texts = item.get(f"{level}s") if isinstance(item, dict) else None
             for text in texts if isinstance(texts, list) else ():
                 click.echo(for_terminal(f"{level}: {with_hub(str(text))}"), err=True)
 

@@ -7,7 +7,6 @@ A notice belongs to one run of a transaction, so a retried, refused or previewed
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -74,6 +73,7 @@ class Collector:
     """Receives the notices and the first audit records that one task commits."""
 
     task: object
+    current_task: Callable[[], object]
     entries: list[ChangeNotice | Lookup] = field(default_factory=list)
     records: list[AuditRecord] = field(default_factory=list)
 
@@ -101,9 +101,12 @@ def _deliver(entry: ChangeNotice | Lookup | AuditRecord) -> None:
 
 
 @contextmanager
-def collecting() -> Iterator[Collector]:
-    """Collect the notices of this task. An enclosing collector does not receive them."""
-    collector = Collector(asyncio.current_task())
+def collecting(current_task: Callable[[], object]) -> Iterator[Collector]:
+    """Collect the notices of this task. An enclosing collector does not receive them.
+
+    Pass `asyncio.current_task`, which the domain layer cannot import.
+    """
+    collector = Collector(current_task(), current_task)
     token = _collector.set(collector)
     try:
         yield collector
@@ -114,7 +117,7 @@ def collecting() -> Iterator[Collector]:
 def current() -> Collector | None:
     """Return this task's collector. A task inherits its creator's context, but not this."""
     collector = _collector.get()
-    return collector if collector and collector.task is asyncio.current_task() else None
+    return collector if collector and collector.task is collector.current_task() else None
 
 
 def resolve(view: View, entries: Iterable[ChangeNotice | Lookup]) -> list[ChangeNotice]:

@@ -34,7 +34,7 @@ def record(tx: Transaction, user: User, now: datetime) -> None:
             digests=tuple(sorted(_digests(tx, user, sources))) if sources else (),
         )
     )
-    if sources and (next(tx.scan(Identity), None) or next(tx.scan(ScimUser), None)):
+    if sources and (any(tx.scan(Identity)) or any(tx.scan(ScimUser))):
         change_notices.add(tx, _notice(tx, user.username))
 
 

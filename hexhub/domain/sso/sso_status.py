@@ -147,6 +147,8 @@ def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
             reason = "no SCIM user has its email address"
         elif has_left:
             reason = f"has the email address of the deactivated SCIM user {row.user_name}"
+        elif scim.matches(view, providers.replaced(view, issuer), row):
+            reason = "its SCIM user belongs to a replaced provider"
         else:
             reason = f"not linked, but deactivating the SCIM user {row.user_name} suspends it"
         accounts.append(Entry(user.username, reason))

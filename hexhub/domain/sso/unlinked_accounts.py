@@ -55,7 +55,9 @@ def _is_controlled(view: View, issuer: str, leaving: ScimUser, user: User) -> bo
     if not claims:
         return False
     urls = providers.urls(view, issuer)
-    return not claims.isdisjoint(_claims(urls, leaving)) or any(
+    # A new directory may delete the users of a replaced one, although they have not left.
+    own = _claims([*urls, *providers.replaced(view, issuer)], leaving)
+    return not claims.isdisjoint(own) or any(
         not claims.isdisjoint(_claims(urls, row)) for row in view.scan(ScimUser)
     )
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
@@ -55,7 +57,7 @@ async def _respond(call: Call, handler: Handler) -> StreamResponse:
         parameters.reject_unsupported_dry_run(call)
         if call.route.method == "GET":
             return await handler(call)
-        with change_notices.collecting():
+        with change_notices.collecting(asyncio.current_task):
             response = await handler(call)
             request_notices.add_to_header(call, await request_notices.take(call))
         return response

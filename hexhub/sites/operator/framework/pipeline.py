@@ -6,6 +6,7 @@ access level in the admin API.
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from functools import partial
 
@@ -69,7 +70,7 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
                 await call.hub.store.barrier()
         if call.route.allow is not READ:  # commands also change files and the membership
             disk_failures.record_write()
-        with change_notices.collecting():
+        with change_notices.collecting(asyncio.current_task):
             response = await handler(call)
             if notices := await request_notices.take(call, operator=True):
                 _add_notices(call, response, notices)

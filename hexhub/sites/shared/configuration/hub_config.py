@@ -66,7 +66,7 @@ async def apply(
     wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
     request = _Request(hub, origin, wanted, now, prune, first, digest)
     withheld = await _withheld(hub, wanted, prune)
-    with change_notices.collecting() as collected:
+    with change_notices.collecting(asyncio.current_task) as collected:
         found = (await request.dry_run()).changes if plan else await request.apply()
     changes = [
         replace(each, withholds=tuple(withheld.get((each.kind, each.name), ()))) for each in found

@@ -5,6 +5,7 @@ Sensitive forms require authentication within the last hour.
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Callable
 from urllib.parse import quote
@@ -82,7 +83,7 @@ async def form_pipeline(
             flash.attach_notices(call, response, await request_notices.take(call))
         return response
 
-    with change_notices.collecting():
+    with change_notices.collecting(asyncio.current_task):
         return await pages.web(call, checked, page_of=page_of)
 
 

@@ -19,7 +19,7 @@ def count(tx):
 
 async def test_a_conflicting_run_and_another_task_deliver_nothing(hub):
     store = hub.hub.store
-    with change_notices.collecting() as collector:
+    with change_notices.collecting(asyncio.current_task) as collector:
         await store.transact_after(lambda: asyncio.create_task(store.transact(count)), count)
         await store.transact_in_thread(count)
     assert [each.text for each in collector.entries] == ["xx", "xxx"]
@@ -30,6 +30,6 @@ async def test_a_refused_run_delivers_nothing(hub):
         count(tx)
         raise NotFound
 
-    with change_notices.collecting() as collector, pytest.raises(NotFound):
+    with change_notices.collecting(asyncio.current_task) as collector, pytest.raises(NotFound):
         await hub.hub.store.transact(refuse)
     assert collector.entries == []

@@ -164,8 +164,8 @@ async def test_removing_a_member_reports_the_keys_that_they_created(node: Node) 
     await _create_key(vera, "vera's ci", permissions=FETCHING)
     await _create_key(mara, "other", permissions=FETCHING)
     gone = await node("org", "member", "remove", "forest", "vera")
-    assert gone.out.splitlines()[1:] == [
-        """  hexhub key revoke 'vera'"'"'s ci' --org forest""",
+    assert [line.partition("run: ")[2] for line in gone.err.splitlines()] == [
+        """hexhub key revoke 'vera'"'"'s ci' --org forest""",
     ]
     with hub.hub.store.view() as view:
         (mail,) = [mail for mail in view.scan(Mail) if mail.template == "member_keys_left"]

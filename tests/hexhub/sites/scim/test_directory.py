@@ -78,12 +78,12 @@ async def test_removing_active_unassigns_it_but_does_not_reactivate(directory):
     assert await works(mara)
 
 
-async def test_accounts_are_matched_by_claim_and_never_by_name_or_email(directory):
+async def test_accounts_are_matched_by_claim_and_only_suspended_by_email(directory):
     await directory.hub.user("mara", address="mara@acme.example")
     lena = await directory.hub.user("lena")
     id = await directory.add("mara", "1")
     await directory.change(f"/Users/{id}", OFF)
-    assert not row(directory, User, "mara").disabled
+    assert row(directory, User, "mara").disabled
     # Whoever signs in with that claim is meant, whatever they are called here.
     await directory.change(f"/Users/{id}", ON)
     browser, page = await directory.sign_in("mara", "1")
@@ -93,7 +93,7 @@ async def test_accounts_are_matched_by_claim_and_never_by_name_or_email(director
     )
     await directory.change(f"/Users/{id}", OFF)
     assert row(directory, User, "quinn").disabled
-    assert not row(directory, User, "mara").disabled
+    assert row(directory, User, "mara").disabled
     assert await works(lena)
 
 
