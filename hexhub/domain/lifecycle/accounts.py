@@ -140,7 +140,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
         organizations.audit_membership(
             tx, origin, "organization.member.remove", organization, user, None, now
         )
-    deleted_accounts.record(tx, user, now)
+    tx.put(deleted_accounts.to_former_user(tx, user, now))
     cascade.delete(tx, user, now, keep=(Key, Token))  # the revocation deletes these
     audit.record(tx, origin, "user.delete", audit_params.user(user), now, user=user.username)
 

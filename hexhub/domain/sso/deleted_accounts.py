@@ -23,19 +23,17 @@ if TYPE_CHECKING:
     from cluster import Transaction, View
 
 
-def record(tx: Transaction, user: User, now: datetime) -> None:
-    """Reserve a user's name, and retain any suspension. Call this before deleting the links."""
+def to_former_user(tx: Transaction, user: User, now: datetime) -> FormerUser:
+    """Build the row that reserves a name and retains any suspension. The links must still exist."""
     sources = suspension_state.sources(tx, user)
-    tx.put(
-        FormerUser(
-            username=user.username,
-            deleted_at=now,
-            suspended_by=suspension_state.labels(sources),
-            digests=tuple(sorted(_digests(tx, user, sources))) if sources else (),
-        )
-    )
     if sources and (any(tx.scan(Identity)) or any(tx.scan(ScimUser))):
         change_notices.add(tx, _notice(tx, user.username))
+    return FormerUser(
+        username=user.username,
+        deleted_at=now,
+        suspended_by=suspension_state.labels(sources),
+        digests=tuple(sorted(_digests(tx, user, sources))) if sources else (),
+    )
 
 
 def _digests(view: View, user: User, sources: frozenset[str]) -> set[str]:

@@ -179,7 +179,7 @@ def release(tx: Transaction, origin: Origin, address: str, now: datetime, *, but
         return True
     facts = load(tx, holder)
     has_left, address = (
-        suspension_state.SCIM in suspension_state.labels(suspension_state.sources(tx, holder)),
+        suspension_state.SCIM in suspension_state.sources(tx, holder),
         address.lower(),
     )
     if not has_left and derive(facts).address in (None, address):

@@ -85,8 +85,8 @@ async def create(call: Call) -> StreamResponse:
         value = render.key(hub, view, key, call.actor, secret)
     if warnings := await key_warnings.missing_dependencies(hub, key):
         value["warnings"] = warnings
-    # Not in the header: scripts read the secret from the client's output.
-    request_notices.add_to_body(value, await request_notices.take(call))
+    # The response has a renamed key's name. Hex would print the note, and scripts read its output.
+    await request_notices.take(call)
     location = str(value["url"]).removeprefix(hub.url)
     return responses.resource(call, value, status=201, location=location)
 

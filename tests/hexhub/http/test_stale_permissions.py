@@ -150,7 +150,7 @@ async def test_the_warning_does_not_replace_the_outcome_of_a_removal(
     message = (await olaf.delete("/api/orgs/beta/members/vera")).headers["x-hex-message"]
 
     assert "may still apply the old permissions: hub2" in message
-    assert message.endswith('hexhub key revoke deploy --org acme";level=warn')
+    assert message.endswith('hexhub key revoke deploy --org beta";level=warn')
 
 
 def lose_leader(monkeypatch):
