@@ -203,7 +203,6 @@ CASES = [
     ),
     Case("package move {} hexpm", f"POST {PACKAGE}/move", HOSTED, MISSING),
     Case(
-        "package add-owner {} olaf",
         "package remove-owner {} olaf",
         f"DELETE {PACKAGE}/owners/{{who}}",
         HOSTED,
@@ -362,7 +361,7 @@ CASES = [
 OTHER_COMMANDS = {
     "creates, grants or sets a value": """advisory accept, client create, hook add, issuer add,
         issuer map, key create, mirror add, mirror source add, notice set, org create,
-        org publishing, org member add, org member role, org invitation send, package allow,
+        org publishing, org member add, package add-owner, org member role, org invitation send, package allow,
         package approve, policy put, publisher add, quota set, retention set, retention keep-all,
         retention restore, rules license allow, sso map, upstream add, upstream set, user create,
         user verify-email, user enable, user password, user admin, user resume""",

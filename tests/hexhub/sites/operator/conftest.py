@@ -7,6 +7,7 @@ import pytest
 from aiohttp.web import Response
 from jsonschema import Draft202012Validator
 
+from hexhub.formats.network.admin_requests import ENVELOPE_HEADER
 from hexhub.http.routes import ADMIN_API
 from hexhub.sites.operator import remote
 from hexhub.sites.operator.framework import shapes
@@ -29,7 +30,10 @@ def validate_admin_responses(monkeypatch):
         route = f"{call.route.method} {call.route.pattern.removeprefix(ADMIN_API)}"
         is_declared = spec_of(handler).returns != "any"
         if is_declared and response.status < 300 and isinstance(response, Response):
-            errors = validator(handler).iter_errors(json.loads(response.body))
+            value = json.loads(response.body)
+            if ENVELOPE_HEADER in call.request.headers and isinstance(value, dict):
+                value = value["result"]
+            errors = validator(handler).iter_errors(value)
             problems.update(f"{route} {each.json_path}: {each.message}" for each in errors)
         return response
 
