@@ -37,6 +37,7 @@ def task(hub: Hub, *, shared: bool = False) -> Task:
         POLL_INTERVAL_S,
         initial_delay_s=0,
         wake=hub.config_file.look,
+        retry_s=POLL_INTERVAL_S / 4,  # the backoff then ends at the interval
     )
 
 
@@ -67,6 +68,10 @@ class _Watcher:
         if self._digest:
             matched = await apply_if_needed(self._hub, self._files, self._digest, self._matched)
             self._matched = matched or self._matched
+        file = self._hub.config_file
+        # During a rollout, a member's content is replaced until the new file reaches it.
+        if file.level == "bad" and file.state != REPLACED:
+            raise HubError(f"{path}: {file.state}")
 
 
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:

@@ -33,7 +33,7 @@ async def file(hub: TestHub, tmp_path: Path) -> AsyncIterator[Path]:
 
 async def poll(hub: TestHub) -> None:
     """A changed file is applied when two polls read the same content."""
-    for _ in range(2):
+    for _ in range(4):  # a retry has two pauses
         await hub.advance(hub_config_watcher.POLL_INTERVAL_S)
 
 
@@ -73,6 +73,8 @@ async def test_an_invalid_watched_file_is_reported_and_changes_nothing(
         await poll(hub)
         assert message in of.state
         assert (rules(hub), of.level) == (["deny oak"], "bad")
+        status = hub.hub.tasks.statuses["hub_config_file"]
+        assert (status.consecutive_failures > 0, message in status.last_error) == (True, True)
 
 
 async def test_only_the_leader_applies_the_watched_file(
