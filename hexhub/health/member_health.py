@@ -41,6 +41,7 @@ class MemberHealth:
         self._clock = clock
         self._claims: frozenset[str] = frozenset()
         self._check_requested_at = NEVER
+        self._reloaded_at = NEVER
         self._published: object = None
 
     def suspect(self, work: str) -> None:
@@ -71,10 +72,32 @@ class MemberHealth:
         }
         self.suspected.intersection_update(self.results)
 
-    def record(self, work: str, problem: str, started_at: float) -> None:
+    def record(
+        self, work: str, problem: str, started_at: float, *, is_rejected: bool = False
+    ) -> None:
         """Record an attempt at tracked work, which succeeded if `problem` is empty."""
-        if (result := self.results.get(work)) is not None:
-            self.results[work] = result.after(problem, started_at, self._clock.monotonic())
+        if is_rejected and started_at < self._reloaded_at:
+            self.suspect(work)  # the attempt used the previous credential
+        elif (result := self.results.get(work)) is not None:
+            now = self._clock.monotonic()
+            self.results[work] = result.after(problem, started_at, now, is_rejected=is_rejected)
+
+    def record_login(self, work: str) -> None:
+        """Clear a rejection, because the service has accepted a real request's credential."""
+        if work in self.results and self.results[work].is_rejected:
+            self.record(work, "", self._clock.monotonic())
+
+    def retry_rejected(self) -> None:
+        """Probe the rejected credentials again, after a reload.
+
+        Their history is discarded, because a recovery would make the other members try theirs.
+        """
+        self._reloaded_at = self._clock.monotonic()
+        for work, result in self.results.items():
+            if result.is_rejected:
+                self.results[work] = Result()
+                self.suspect(work)
+        self.changed.set()
 
     def is_failing(self, work: str) -> bool:
         """Whether this node's latest probe of some work failed."""

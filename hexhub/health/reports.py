@@ -10,6 +10,7 @@ import math
 import msgspec
 from msgspec.structs import replace
 
+from hexhub.errors import HubError
 from hexhub.schema import PUBLIC
 
 REPLICATION, WRITE, STORAGE = "replication", "write", "storage"
@@ -33,6 +34,10 @@ def connection_work(member: str) -> str:
     return f"{CLUSTER_PORT}/{member}"
 
 
+class CredentialRejected(HubError):
+    """A service rejected this node's password or secret. Repeating the attempt risks a ban."""
+
+
 class Result(msgspec.Struct, frozen=True, kw_only=True):
     """The history of one kind of work since the member started."""
 
@@ -43,18 +48,24 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     succeeded_at: float = NEVER
     """The start of the last successful attempt. Its end could follow the start of an outage."""
     recovered_at: float = NEVER
+    is_rejected: bool = False
+    """Whether `problem` is a rejected credential."""
 
     @property
     def attempted_at(self) -> float:
         """The time of the latest result."""
         return max(self.failed_at, self.succeeded_at)
 
-    def after(self, problem: str, started_at: float, now: float) -> Result:
+    def after(
+        self, problem: str, started_at: float, now: float, *, is_rejected: bool = False
+    ) -> Result:
         """Add an attempt, which succeeded if `problem` is empty."""
         if problem:
             text = problem.encode(errors="replace")[:PROBLEM_BYTES_MAX].decode(errors="ignore")
             since = self.failing_since if self.problem else now
-            return replace(self, problem=text, failing_since=since, failed_at=now)
+            return replace(
+                self, problem=text, failing_since=since, failed_at=now, is_rejected=is_rejected
+            )
         return Result(
             succeeded_at=started_at, recovered_at=now if self.problem else self.recovered_at
         )
@@ -93,6 +104,7 @@ def _shift(report: Report, seconds: float) -> Report:
             failed_at=each.failed_at + seconds,
             succeeded_at=each.succeeded_at + seconds,
             recovered_at=each.recovered_at + seconds,
+            is_rejected=each.is_rejected,
         )
         for work, each in report.results.items()
     }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from hexhub.health.reports import CLUSTER_PORT, ESSENTIAL, NEVER, Report, Result
+from hexhub.health.reports import CLUSTER_PORT, ESSENTIAL, NEVER, STORAGE, Report, Result
 
 CONFIRMATION_S = 4.0
 """A busy member can miss one probe's deadline, so a shorter failure is not blamed on it."""
@@ -17,6 +17,8 @@ PROBE_MIN_S = 2.0
 PROBE_MAX_S = 30.0
 PROBE_BACKOFF = 0.1
 """The pause between probes as a share of the failure's age, which spares a failing service."""
+REJECTED_PAUSE_S = 900.0
+"""Mail servers ban an IP address after a few failed logins."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,7 +75,8 @@ def decide(reports: Mapping[str, Report], me: str, now: float, damping_s: float)
     probes = frozenset(
         work
         for work, own in reports[me].results.items()
-        if own.attempted_at < requested_at or (failures and _is_due(reports, work, own, now))
+        if own.attempted_at < requested_at
+        or (failures and _is_due(reports, work, own, now, damping_s))
     )
     unchecked = frozenset(
         name
@@ -101,6 +104,8 @@ def _evaluate(reports: Mapping[str, Report], name: str, work: str, damping_s: fl
         return witness.recovered_at > own.failing_since
 
     def has_outperformed(witness: Result) -> bool:
+        if own.is_rejected:  # one attempt is conclusive, and the next is far off
+            return witness.succeeded_at > own.failing_since and own.failed_at > witness.recovered_at
         if is_new and not shared_the_outage(witness):
             return witness.succeeded_at > own.failing_since
         # Members notice the start and the end of a common outage at different times.
@@ -120,7 +125,8 @@ def _evaluate(reports: Mapping[str, Report], name: str, work: str, damping_s: fl
 
 
 def _is_unconfirmed(result: Result) -> bool:
-    return bool(result.problem) and result.failed_at - result.failing_since < CONFIRMATION_S
+    is_brief = result.failed_at - result.failing_since < CONFIRMATION_S
+    return bool(result.problem) and is_brief and not result.is_rejected
 
 
 def _find_witnesses(reports: Mapping[str, Report], name: str, work: str) -> dict[str, Result]:
@@ -144,10 +150,23 @@ def _essential_failures(report: Report) -> set[str]:
     return {work for work, each in report.results.items() if each.problem and work in ESSENTIAL}
 
 
-def _is_due(reports: Mapping[str, Report], work: str, own: Result, now: float) -> bool:
+def _is_due(
+    reports: Mapping[str, Report], work: str, own: Result, now: float, damping_s: float
+) -> bool:
+    """The schedule of the probes that no operator has requested."""
     results = [each.results[work] for each in reports.values() if work in each.results]
-    if not any(each.problem for each in results):
+    failing, idle_s = [each for each in results if each.problem], now - own.attempted_at
+    if not failing or idle_s < PROBE_MIN_S:
         return False
-    changed_at = max(max(each.failing_since, each.recovered_at) for each in results)
-    backoff_s = 0 if work in ESSENTIAL else min((now - changed_at) * PROBE_BACKOFF, PROBE_MAX_S)
-    return now - own.attempted_at >= max(PROBE_MIN_S, backoff_s)
+    recovered_at = max(each.recovered_at for each in results)
+    if own.is_rejected:  # another member's recovery suggests a repair at the service
+        return idle_s >= REJECTED_PAUSE_S or recovered_at > own.failed_at
+    failing_since = max(each.failing_since for each in failing)
+    # A success must be late enough for every member, whose times differ by the network's delay.
+    proven_at = own.succeeded_at - PROBE_MIN_S
+    if all(each.is_rejected for each in failing):
+        return idle_s >= REJECTED_PAUSE_S or proven_at < failing_since
+    if work == STORAGE and not own.problem:  # it writes, so it stops once the member is avoided
+        return proven_at < max(failing_since, own.recovered_at) + damping_s
+    backoff_s = min((now - max(failing_since, recovered_at)) * PROBE_BACKOFF, PROBE_MAX_S)
+    return work in ESSENTIAL or idle_s >= backoff_s

@@ -25,6 +25,7 @@ class Connection:
     """An SMTP session. Call `open` first and `close` last. `name` is the EHLO hostname."""
 
     def __init__(self, server: MailServer, name: str | None) -> None:
+        self.is_login_rejected = False
         self._server = server
         self._client = aiosmtplib.SMTP(
             hostname=server.host,
@@ -46,6 +47,7 @@ class Connection:
                 context = await asyncio.to_thread(trust_store.client_context, self._server.ca_file)
             await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
+            self.is_login_rejected = isinstance(error, aiosmtplib.SMTPAuthenticationError)
             return Failure(f"connection failed: {_format_error(error)}")
         except asyncio.CancelledError:
             self._client.close()  # a silent server would not respond to QUIT either

@@ -24,6 +24,7 @@ from cluster import Change
 from hexhub.domain.core import mail_queue
 from hexhub.formats.configuration import mail_server
 from hexhub.health.member_health import Watch, unwatched
+from hexhub.health.reports import CredentialRejected
 from hexhub.mail.delivery import Connection
 from hexhub.mail.text import render_email
 from hexhub.runtime.task_runner import Task
@@ -56,6 +57,8 @@ class Sender:
         self._hashing_key = hashing_key
         self._wake = asyncio.Event()
         self.watch: Watch = unwatched
+        self.on_login: Callable[[], None] = lambda: None
+        """Called when the server has accepted the connection for queued messages."""
         self.configure(smtp_url, sender)
         self._store.subscribe(self._on_change)
 
@@ -121,12 +124,17 @@ class Sender:
             sent += await self._send_all(keys)
 
     async def probe(self) -> str:
-        """Connect and authenticate without sending a message. Return the problem, if any."""
+        """Connect and authenticate without sending a message. Return the problem, if any.
+
+        Raises CredentialRejected.
+        """
         connection = self._create_connection()
         try:
             failure = await connection.open()
         finally:
             await connection.close()
+        if failure and connection.is_login_rejected:
+            raise CredentialRejected(failure.text)
         return failure.text if failure else ""
 
     def _create_connection(self) -> Connection:
@@ -144,6 +152,8 @@ class Sender:
             with self.watch() as suspect:
                 if broken := await connection.open():
                     suspect()
+                else:
+                    self.on_login()
             for key in keys:
                 mail = await self._store.transact(mail_queue.claim, key, self._now())
                 if mail is None:

@@ -34,7 +34,7 @@ from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.health import membership
 from hexhub.health.member_health import MemberHealth
-from hexhub.health.reports import EMAIL
+from hexhub.health.reports import EMAIL, SSO
 from hexhub.http import disk_failures, forwarding, stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
@@ -329,6 +329,8 @@ async def open_hub(
             clock=clock,
         )
         hub.sender.watch = partial(health.watch, EMAIL)
+        hub.sender.on_login = partial(health.record_login, EMAIL)
+        provider._endpoints.on_login = partial(health.record_login, SSO)
         follow_cluster(config, hub)
         state.fences.append(ownership.rule.fence)
         if hub.backups is not None:

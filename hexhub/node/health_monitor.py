@@ -10,7 +10,7 @@ from typing import Any
 
 import structlog
 
-from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE
+from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE, CredentialRejected
 from hexhub.hub import Hub
 from hexhub.node import health_probes
 from hexhub.node.catching_up import CatchUp
@@ -46,16 +46,17 @@ class HealthMonitor:
     async def check_at_startup(self) -> None:
         """Run before the first request: one passed health check lets a rollout continue."""
         self._catch_up.update(at_startup=True)
-        if probes := self._observe():
-            await self._probe(STORAGE, probes[STORAGE])
+        if probe := self._observe().get(STORAGE):
+            await self._probe(STORAGE, probe)
             self._health.update()
 
     def _observe(self) -> dict[str, Probe]:
-        """Record the local state, and return the probes. A single node has no one to compare with."""
+        """Record the local state, and return the probes."""
         hub, health = self._hub, self._health
-        if hub.node.raft.alone:
-            health.track(())
-            return {}
+        if hub.node.raft.alone:  # no work can move, but no other check reports a failing login
+            probes = health_probes.logins(hub)
+            health.track(probes)
+            return probes
         samples, probes = health_probes.sample(hub.node), health_probes.configured(hub)
         health.track((*samples, *probes))
         for work, problem in samples.items():
@@ -90,14 +91,15 @@ class HealthMonitor:
     async def _probe(self, work: str, probe: Probe) -> None:
         started_at, limit_s = self._hub.clock.monotonic(), self._hub.timings.health_probe_s
         self._health.suspected.discard(work)
+        is_rejected = False
         try:
             async with asyncio.timeout(limit_s):
                 problem = await probe()
         except TimeoutError:
             problem = f"no response within {limit_s:.0f} s"
         except Exception as error:
-            problem = describe(error)
-        self._health.record(work, problem, started_at)
+            problem, is_rejected = describe(error), isinstance(error, CredentialRejected)
+        self._health.record(work, problem, started_at, is_rejected=is_rejected)
         self._health.changed.set()
 
     def _log_changes(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -17,7 +18,8 @@ from hexhub.backup.schedule import Schedule
 from hexhub.errors import StorageFull
 from hexhub.health import reports
 from hexhub.hub import Hub
-from hexhub.oidc.sso import InvalidGrant, Provider, RequestRejected, SignInError
+from hexhub.oidc.sso import AuthorizationRequest, InvalidGrant, RequestRejected, SignInError
+from hexhub.oidc.sso.endpoints import ClientRejected
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.storage.backends import layers_of
 
@@ -49,14 +51,9 @@ def configured(hub: Hub) -> dict[str, Probe]:
     for voter in node.voters():
         if voter.reachable and voter.name != node.settings.name:
             probes[reports.connection_work(voter.name)] = partial(_probe_member, node, voter.name)
-    if not hub.state.is_active:
+    probes |= logins(hub)
+    if node.replica or not hub.state.is_active:
         return probes
-    if hub.auth.sso.settings is not None:
-        probes[reports.SSO] = partial(_probe_provider, hub.auth.sso)
-    if node.replica:
-        return probes
-    if hub.sender.enabled:
-        probes[reports.EMAIL] = hub.sender.probe
     if hub.backups is not None:
         probes[reports.BACKUP] = partial(_probe_backups, hub, hub.backups)
     for mirror in hub.upstreams.mirrors():
@@ -64,6 +61,17 @@ def configured(hub: Hub) -> dict[str, Probe]:
         if not (settings.offline or settings.key_unknown):
             probes[reports.upstream_work(settings.name)] = mirror.probe_access
     return probes
+
+
+def logins(hub: Hub) -> dict[str, Probe]:
+    """Return the probes of the identity provider and the mail server."""
+    probes: dict[str, Probe] = {}
+    provider = hub.auth.sso.settings
+    if provider is not None and not provider.is_group_disputed:  # or it refuses every sign-in
+        probes[reports.SSO] = partial(_probe_provider, hub)
+    if hub.sender.enabled and not hub.node.replica:
+        probes[reports.EMAIL] = hub.sender.probe
+    return probes if probes and hub.state.is_active else {}
 
 
 def is_storage_in_doubt(hub: Hub) -> bool:
@@ -113,11 +121,19 @@ async def _probe_member(node: Node, name: str) -> str:
     return "" if await node.can_connect_to(name) else f"{node.member_name} cannot connect to it"
 
 
-async def _probe_provider(provider: Provider) -> str:
-    """Unlike `Provider.check`, this leaves the cached discovery document to the sign-ins."""
+async def _probe_provider(hub: Hub) -> str:
+    """Redeem an unknown code. Every client has that grant, but not every one may refresh tokens."""
+    request = AuthorizationRequest(
+        state="",
+        nonce="",
+        verifier=secrets.token_urlsafe(32),
+        back_to=f"{hub.url}/login/sso/callback",
+    )
     try:
         with suppress(InvalidGrant):
-            await provider.refresh("hexhub-availability-check")
+            await hub.auth.sso.exchange_code(request, "hexhub-availability-check", ask_groups=False)
+    except ClientRejected as error:
+        raise reports.CredentialRejected(error.cause) from None
     except RequestRejected as error:
         # A refusal without an OAuth error code comes from a web filter.
         return error.cause if error.cause.endswith("403 (no reason)") else ""

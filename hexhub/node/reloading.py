@@ -135,6 +135,7 @@ def apply(config: Config, hub: Hub) -> None:
     if layers.bucket_cache and replica_cache_of(hub.storage) is None:
         layers.bucket_cache.size_max = config.s3_cache_size
     follow_cluster(config, hub)
+    hub.health.retry_rejected()
 
 
 def follow_cluster(config: Config, hub: Hub) -> None:

@@ -20,6 +20,10 @@ from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
 RESPONSE_SIZE_MAX = 256 * 1024
 
 
+class ClientRejected(SignInError):
+    """The provider rejected the client's credentials, or its use of a grant."""
+
+
 class Endpoints:
     """Calls the provider's endpoints and tracks its clock skew."""
 
@@ -28,6 +32,8 @@ class Endpoints:
         self._now = now
         self.ahead: timedelta | None = None
         """How far the provider's clock was ahead of this node's in its last response."""
+        self.on_login: Callable[[], None] = lambda: None
+        """Called when the provider has accepted the client's credentials."""
 
     async def close(self) -> None:
         """Close the outbound HTTP connections."""
@@ -55,12 +61,13 @@ class Endpoints:
             "POST", found.token_endpoint, headers, urlencode(sent).encode()
         )
         if status == 200:
+            self.on_login()
             return answer
         error = answer.get("error")
         # Some providers send `invalid_grant` with 401, which otherwise means a rejected client.
         rejected = error in ("invalid_grant", "interaction_required", "login_required")
         if error in ("invalid_client", "unauthorized_client") or (status == 401 and not rejected):
-            raise SignInError(
+            raise ClientRejected(
                 f"{settings.name} rejected this hub's client credentials. Contact an administrator.",
                 "the provider rejected HEXHUB_OIDC_CLIENT_ID or HEXHUB_OIDC_CLIENT_SECRET",
             )

@@ -12,10 +12,11 @@ BROKEN, WORKING = "+0 -20 -30", "+0 +30"
 
 
 def history(text):
-    """`+5 -8` is a success at second 5, then a failure at second 8."""
+    """`+5 -8` is a success at second 5, then a failure at second 8. `!8` is a rejected login."""
     result = Result()
     for each in text.split():
-        result = result.after("refused" if each[0] == "-" else "", int(each[1:]), int(each[1:]))
+        problem, at = "" if each[0] == "+" else "refused", int(each[1:])
+        result = result.after(problem, at, at, is_rejected=each[0] == "!")
     return result
 
 
@@ -100,6 +101,15 @@ def test_a_failed_connection_names_its_target():
         ("-20 -900", "-20", 929, False),
         ("-20 -900", "-20", 930, True),
         ("-20 -900", "-20 +901", 902, True),
+        ("!20", "!20", 919, False),
+        ("!20", "!20", 920, True),
+        ("!20", "+30", 919, False),
+        ("!20", "-30 -90", 919, False),
+        ("!20", "!20 +60", 61, True),
+        ("!20 !61", "!20 +60", 900, False),
+        ("", "!20", 21, True),
+        ("+22", "!20", 921, False),
+        ("-22", "!20", 24, True),
     ],
 )
 def test_probes_run_only_beside_a_failure_and_back_off(own, peer, now, is_due):
@@ -113,8 +123,8 @@ def test_a_requested_check_probes_everything_once():
 
 
 def test_a_report_moves_to_the_receivers_clock():
-    sent = reports.encode(voter(email="-1 +5 -8 -9", sso=""), 10)
-    assert reports.decode(sent, 510) == voter(email="-501 +505 -508 -509", sso="")
+    sent = reports.encode(voter(email="-1 +5 -8 !9", sso=""), 10)
+    assert reports.decode(sent, 510) == voter(email="-501 +505 -508 !509", sso="")
     assert reports.decode(b"\xc1", 0) is None
 
 
@@ -128,3 +138,32 @@ def test_the_largest_report_can_be_sent():
 def test_a_member_is_blamed_only_for_a_repeated_failure(own, is_confirmed):
     found = verdict(a=voter(email=own), b=voter(email=WORKING))
     assert (found.failures[0].is_isolated, not found.unchecked) == (is_confirmed, is_confirmed)
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "avoided"),
+    [
+        ("!20", "+21", {"a"}),
+        ("!20", "+19", set()),
+        ("!20", "!21", set()),
+        ("!20", "!20 +60", set()),
+        ("!20 !61", "!20 +60", {"a"}),
+    ],
+)
+def test_one_rejected_login_is_conclusive(own, peer, avoided):
+    found = verdict(a=voter(email=own), b=voter(email=peer))
+    assert (found.avoided("email"), found.unchecked) == (avoided, set())
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "is_due", "avoided"),
+    [
+        ("+28", BROKEN, True, set()),
+        ("+32", BROKEN, False, {"b"}),
+        ("+0 -20 +60", "+0 -20 -90", True, set()),
+        ("+0 -20 -98", "+32", True, {"a"}),
+    ],
+)
+def test_only_the_avoided_member_keeps_probing_the_storage(own, peer, is_due, avoided):
+    found = verdict(a=voter(storage=own), b=voter(storage=peer))
+    assert (bool(found.probes), found.avoided("storage")) == (is_due, avoided)
