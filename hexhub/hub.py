@@ -28,6 +28,8 @@ from hexhub.domain.auth.tokens import TokenInputs
 from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
+from hexhub.findings.results import Findings
+from hexhub.findings.runner import CheckRunner
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.formats.network.ip_addresses import Network
@@ -252,6 +254,8 @@ class Hub:
     node: Node
     state: NodeState
     health: MemberHealth
+    findings: Findings
+    checks: CheckRunner
     settings: ClusterSettings
     store: Store
     storage: Storage

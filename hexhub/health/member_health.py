@@ -38,7 +38,11 @@ class MemberHealth:
         self.is_serving_voter = False
         self.changed = asyncio.Event()
         """Set to update the verdict early."""
+        self.on_change: Callable[[bool], None] = lambda _: None
+        """Called for a member's new findings, or with True if the failures or members changed."""
         self._clock = clock
+        self._findings, self._findings_at = b"", NEVER
+        self._received_findings: dict[str, bytes] = {}
         self._claims: frozenset[str] = frozenset()
         self._check_requested_at = NEVER
         self._reloaded_at = NEVER
@@ -63,6 +67,10 @@ class MemberHealth:
         self._check_requested_at = self._clock.monotonic()
         self.update()
         self.changed.set()
+
+    def share_findings(self, findings: bytes) -> None:
+        """Set the findings that the next update sends."""
+        self._findings, self._findings_at = findings, self._clock.monotonic()
 
     def track(self, works: Iterable[str]) -> None:
         """Set the work that this node is configured for, and discard the other results."""
@@ -117,18 +125,27 @@ class MemberHealth:
             is_serving_voter=self.is_serving_voter,
             check_requested_at=self._check_requested_at,
             claims=self._claims,
+            findings=self._findings,
+            findings_at=self._findings_at,
         )
-        known = self._received() | {self.name: own}
+        received, failures = self.received(), self.verdict.failures
+        known = received | {self.name: own}
         self.verdict = decide(known, self.name, now, self._clock.timings.health_damping_s)
         outcomes = [(work, r.problem, r.attempted_at > NEVER) for work, r in own.results.items()]
-        summary = outcomes, own.is_serving_voter, own.check_requested_at, own.claims
+        summary = outcomes, own.is_serving_voter, own.check_requested_at, own.claims, own.findings
         is_checking = any(each.check_requested_at > NEVER for each in known.values())
         # The times of successes matter only beside a failure or a check.
         if self.verdict.failures or is_checking or summary != self._published:
             self._published = summary
             self.node.set_member_report(reports.encode(own, now))
+        before = self._received_findings
+        self._received_findings = {name: each.findings for name, each in received.items()}
+        has_changed = failures != self.verdict.failures or before.keys() != received.keys()
+        if has_changed or before != self._received_findings:
+            self.on_change(has_changed)
 
-    def _received(self) -> dict[str, Report]:
+    def received(self) -> dict[str, Report]:
+        """Return the reports of the other reachable members."""
         now = self._clock.monotonic()
         return {
             name: report
@@ -148,7 +165,7 @@ class MemberHealth:
             is_contested = len(self.node.voters()) > 1
             while is_contested and is_assigned():
                 await asyncio.sleep(self._clock.timings.health_claim_s)
-                is_contested = any(work in each.claims for each in self._received().values())
+                is_contested = any(work in each.claims for each in self.received().values())
             yield not is_contested
         finally:
             self._claims -= {work}

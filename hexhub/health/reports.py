@@ -10,6 +10,7 @@ import math
 import msgspec
 from msgspec.structs import replace
 
+from cluster.consensus.reports import REPORT_BYTES_MAX
 from hexhub.errors import HubError
 from hexhub.schema import PUBLIC
 
@@ -81,11 +82,17 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     """When an operator last requested that every member probes its dependencies."""
     claims: frozenset[str] = frozenset()
     """The exclusive work that the member is doing, or is about to start."""
+    findings: bytes = b""
+    """The member's own findings, which `findings/results.py` encodes. Since 0.8.0."""
+    findings_at: float = NEVER
 
 
 def encode(report: Report, now: float) -> bytes:
-    """Encode a report for the other members."""
-    return msgspec.msgpack.encode(_shift(report, -now))
+    """Encode a report for the other members. Its findings are omitted if they do not fit."""
+    shifted = _shift(report, -now)
+    if len(content := msgspec.msgpack.encode(shifted)) <= REPORT_BYTES_MAX:
+        return content
+    return msgspec.msgpack.encode(replace(shifted, findings=b""))
 
 
 def decode(content: bytes, created_at: float) -> Report | None:
@@ -108,4 +115,9 @@ def _shift(report: Report, seconds: float) -> Report:
         )
         for work, each in report.results.items()
     }
-    return replace(report, results=results, check_requested_at=report.check_requested_at + seconds)
+    return replace(
+        report,
+        results=results,
+        check_requested_at=report.check_requested_at + seconds,
+        findings_at=report.findings_at + seconds,
+    )

@@ -79,7 +79,13 @@ PAGES = (
     "/{path*}",  # the 404 page
 )
 DOCS_HOST = _under(("", _ORGANIZATION), "/{name}", "/{name}/{rest*}")
-NODE_STATE = ("/admin", "/admin/cluster", "/admin/live", "/api/admin/cluster")
+NODE_STATE = (
+    "/admin",
+    "/admin/cluster",
+    "/admin/live",
+    "/api/admin/cluster",
+    "/api/admin/findings",
+)
 """Administrators need these during a quorum loss. They show no user data."""
 
 PATTERNS = frozenset((*REPOSITORIES, *API, *PAGES, *DOCS_HOST, *NODE_STATE))

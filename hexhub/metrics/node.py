@@ -91,6 +91,7 @@ class NodeCollector(Collector):
         yield from _raft(self.hub)
         yield from _membership(self.hub)
         yield _broken_members(self.hub)
+        yield _findings(self.hub)
         yield from task_metrics(self.hub.tasks)
         yield from _disk(self.hub)
         yield from table_metrics(self.hub.node)
@@ -190,6 +191,23 @@ def _broken_members(hub: Hub) -> Metric:
     for member in hub.node.members():
         for work in reports.KINDS:
             family.add_metric([member.name, work], (member.name, work) in broken)
+    return family
+
+
+def _findings(hub: Hub) -> Metric:
+    family = GaugeMetricFamily(
+        "hexhub_findings",
+        "Problems, missing results and notes in the list that hexhub doctor shows.",
+        labels=["check", "level", "member"],
+    )
+    counts = Counter(
+        (each.kind, each.severity, member)
+        for each in hub.findings.current()
+        if each.level != "ok"
+        for member in each.members or ("",)
+    )
+    for labels, count in counts.items():
+        family.add_metric(labels, count)
     return family
 
 

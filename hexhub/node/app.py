@@ -30,6 +30,8 @@ from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
+from hexhub.findings.results import Findings
+from hexhub.findings.runner import CheckRunner
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.health import membership
@@ -61,6 +63,7 @@ from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.sources import Sources
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
+from hexhub.node.check_inputs import CheckInputs
 from hexhub.node.components import (
     backup_schedule,
     create_backfill,
@@ -244,10 +247,13 @@ async def open_hub(
             clock=clock,
         )
         stack.push_async_callback(sources.close)
+        findings = Findings(health, clock)
         hub = Hub(
             node=node,
             state=state,
             health=health,
+            findings=findings,
+            checks=CheckRunner(findings, health, clock),
             settings=ClusterSettings(
                 node, LocalSettings(config, node.member_name, hashing_key), clock
             ),
@@ -402,6 +408,8 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     """Start indexing and backfill, create the first administrator, and resume a hub.yaml apply."""
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
+    hub.checks.inputs = CheckInputs(hub)
+    stack.push_async_callback(hub.checks.close)
     tasks = [hub.search.docs.task()]
     if hub.backlogs.backfill is not None:
         tasks.append(hub.backlogs.backfill.task())

@@ -111,6 +111,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield from hub.mirror.tasks()
     yield hub.upstreams.task(hub.tasks)
     yield hub.sources.task()
+    yield hub.checks.task()
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

@@ -11,12 +11,12 @@ from cluster import Damaged, files
 from cluster.consensus import snapshots
 from hexhub.backup import InvalidBackup, read, restore, write
 from hexhub.cli.common import transfers
-from hexhub.cli.maintenance.tables import check_tables
 from hexhub.errors import Unavailable
 from hexhub.local import private_files
 from tests.cluster.damage import PAGE, overwrite, snapshot_file, state_file, zero_pages
 from tests.hexhub.backup.archives import backup
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.cli.route_checks import check_tables
 from tests.hexhub.storage.maintenance import publish, run_task
 
 

@@ -6,7 +6,6 @@ import importlib
 import os
 import ssl
 from collections.abc import Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -18,6 +17,7 @@ from hexhub.config.launch import Launch
 from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
+from hexhub.findings.finding import Finding
 from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
 from hexhub.storage.s3_client import check_extra
@@ -31,18 +31,6 @@ CERTIFICATE_WARN_DAYS = 21
 def now() -> datetime:
     """Return the system time. Importing the hub for its clock would slow down the CLI."""
     return datetime.now(UTC)  # noqa: TID251 - a command has no hub
-
-
-@dataclass(frozen=True)
-class Finding:
-    """The result of a check; `level` is ok, note or bad."""
-
-    about: str
-    level: str
-    message: str
-    fix: str = ""
-    action: str = ""
-    """The key in `checks_upgrade.ACTIONS`, if this finding is an outstanding upgrade action."""
 
 
 def check_settings(config: Config) -> Iterator[Finding]:

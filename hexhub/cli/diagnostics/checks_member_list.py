@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit
 
-from hexhub.cli.diagnostics.checks_local import Finding
-from hexhub.cli.diagnostics.cluster_state import inactivity
 from hexhub.cli.framework.node import Options
 from hexhub.config import Config
 from hexhub.config.values import member_list
 from hexhub.errors import CannotStart
+from hexhub.findings.finding import Finding
+from hexhub.findings.identity import inactivity
 
 CHECK = "member list"
 UPDATE = (

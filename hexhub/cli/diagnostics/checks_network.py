@@ -1,22 +1,24 @@
-"""`hexhub doctor` network checks: DNS, node health, cluster members, S3, SMTP and the upstream."""
+"""`hexhub doctor` network checks: DNS, the signing key, members' ports, S3, SMTP and the upstream."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from urllib.parse import urlsplit
 
 from hexhub.cli.common.http_client import create_client
-from hexhub.cli.diagnostics import health
-from hexhub.cli.diagnostics.checks_local import Finding, now
+from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError, Unavailable
+from hexhub.findings.cluster import REACH, describe_clock
+from hexhub.findings.finding import Finding
 from hexhub.formats.configuration import mail_server
 from hexhub.outbound.proxies import proxy_for
 
@@ -24,10 +26,6 @@ DIAL_S = 3.0
 BUCKET_S = 25.0
 """Long enough for the SDK's retries of a refused connection, whose diagnosis is more specific."""
 MAIL_S = 10.0
-SLOW_S = 5
-SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
-SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
-HEALTH_LABELS = {"applied": "applied log index", "behind": "awaiting replication"}
 
 
 def check_dns(config: Config) -> Iterator[Finding]:
@@ -48,89 +46,30 @@ def check_dns(config: Config) -> Iterator[Finding]:
         yield Finding("dns", "ok", f"{host} resolves to {', '.join(sorted(map(str, addresses)))}")
 
 
-def check_node(options: Options) -> Iterator[Finding]:
-    """Check the health endpoint of the node."""
-    try:
-        began = now()
-        status, body = health.request_health(options, "/health")
-    except Failed as error:
-        yield Finding("node", "bad", str(error), "start the node, or check its log")
-        return
-    taken = (now() - began).total_seconds()
-    value = json.loads(body)
-    for part, state in value.get("parts", {}).items():
-        # the state of the upstream is reported, and never counts as a failure of the node
-        level = "ok" if state.get("ok") else "note" if part == "upstream" else "bad"
-        fix = state.pop("fix", "docs/operations/README.md")
-        details = ", ".join(_describe_health(*each) for each in state.items() if each[0] != "ok")
-        yield Finding(part, level, details or "healthy", "" if level == "ok" else fix)
-    yield Finding("node", "ok" if status == 200 else "bad", f"/health returned {status}")
-    if taken > SLOW_S:
-        yield Finding("node", "note", f"took {taken:.1f} s to respond", "check its load")
-
-
-def _describe_health(name: str, value: object) -> str:
-    if isinstance(value, bool):
-        value = "yes" if value else "no"
-    return f"{HEALTH_LABELS.get(name, name.replace('_', ' '))} {value}"
-
-
 def check_signing_key(options: Options) -> Iterator[Finding]:
     """Check that SIGNING_KEY_FILE matches the hub's signing key."""
     from hexhub.formats.crypto import signing_key
 
-    seen = options.request("GET", "/public-key")["fingerprint"]
-    file = None if options.is_remote else options.config.signing_key_file
-    yield Finding("keys", "ok", f"the registry is signed by {seen}")
-    if file is None:
+    if (file := options.config.signing_key_file) is None:
         return
     try:
+        seen = options.request("GET", "/public-key")["fingerprint"]
         wanted = signing_key.fingerprint(signing_key.load_private_key(file.read_bytes()))
-    except (OSError, HubError):
+    except (OSError, HubError, Failed):  # other checks report these
         return
     if wanted != seen:
         message = f"SIGNING_KEY_FILE is {wanted}, which is not the hub's key"
         yield Finding("keys", "bad", message, "unset it: it is only read when a hub is created")
 
 
-def check_members(options: Options) -> Iterator[Finding]:
-    """Check each member's reachability, replication lag and clock skew."""
-    seen = read_state(options)
-    clocks = options.request("GET", "/cluster/clocks")
-    refused = dict(seen.get("refused", {}))
-    for member in seen["members"]:
-        name = member["name"]
-        if name == seen["node"]:
-            continue
-        about = f"member {name}"
-        if not member["reachable"] and member.get("replica"):
-            yield Finding(
-                about, "note", "read replica, unreachable; the quorum is unaffected", _REACH
-            )
-            continue
-        if not member["reachable"]:
-            refusal = refused.pop(member["address"], None)
-            if refusal is None and options.is_remote:  # cluster addresses mean nothing here
-                yield Finding(about, "bad", f"unreachable from {seen['node']}", _REACH)
-            elif refusal is None:
-                yield Finding(about, "bad", _unreachable(member["address"]), _REACH)
-            else:
-                yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)
-            continue
-        version = member["version"] or "unknown"
-        message = f"{member['role']}, {member['lag']} entries behind, version {version}"
-        yield Finding(about, "ok", message)
-        if clocks.get(name) is not None:
-            yield _clock(f"of {name}", clocks[name])
-    for address, why in refused.items():
-        yield Finding(f"node at {address}", "bad", f"handshake failed: {why}", _REFUSED)
-
-
-_REFUSED = "see docs/operations/cluster.md"
-_REACH = (
-    "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
-    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES"
-)
+def explain_unreachable(options: Options, finding: Finding) -> Finding:
+    """If a finding is an unreachable voter, replace its message with a connection test's result."""
+    if (finding.level, finding.fix) == ("bad", REACH):
+        with suppress(Failed):
+            for member in read_state(options)["members"]:
+                if member["name"] in finding.members:
+                    return replace(finding, message=_unreachable(member["address"]))
+    return finding
 
 
 def _unreachable(address: str) -> str:
@@ -141,18 +80,6 @@ def _unreachable(address: str) -> str:
         reason = getattr(error, "strerror", None) or error
         return f"unreachable; cannot connect to {address or 'its address'}: {reason}"
     return f"not responding, although {address} accepts connections"
-
-
-def _clock(whose: str, ahead_s: float) -> Finding:
-    off = abs(ahead_s)
-    level = "bad" if off > SKEW_BAD_S else "note" if off > SKEW_NOTE_S else "ok"
-    way = "ahead of" if ahead_s > 0 else "behind"
-    message = (
-        f"the clock {whose} is {off:.1f} s {way} the local clock"
-        if off > 0.1
-        else f"in sync with the clock {whose}"
-    )
-    return Finding("clock", level, message, "" if level == "ok" else SET_CLOCK)
 
 
 def check_bucket(config: Config) -> Iterator[Finding]:
@@ -256,7 +183,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
     if date is not None:
         between = before + (now() - before) / 2
         # The Date header is truncated to whole seconds, so add the mean error.
-        yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
+        yield describe_clock(f"of {host}", (date - between).total_seconds() + 0.5)
 
 
 async def _probe_upstream(config: Config) -> tuple[datetime | None, str, int]:

@@ -11,8 +11,6 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.framework.node import Failed, Options
 
-REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
-
 
 def read_state(options: Options, *, objects: bool = False, probe: bool = False) -> dict[str, Any]:
     """Return the cluster state. The status is ignored, because it is 503 without a quorum."""
@@ -24,15 +22,6 @@ def read_state(options: Options, *, objects: bool = False, probe: bool = False) 
             raise response.failure()
         raise Failed("the node did not report its state", ExitCode.UNAVAILABLE)
     return value
-
-
-def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
-    """Return why a node is unjoined or superseded, and the next step."""
-    if state.get("state") in ("unjoined", "superseded") and state.get("state_reason"):
-        return state["state_reason"], state["next_step"]
-    if state.get("former_member"):  # a release before 0.5.0 reports only this
-        return "this node is no longer a cluster member", REJOIN
-    return None
 
 
 def read_any_state(options: Options, *, objects: bool = False) -> dict[str, Any]:

@@ -11,12 +11,9 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
-from hexhub.cli.diagnostics.checks_cluster import problem_findings
-from hexhub.cli.diagnostics.checks_identity import identity_findings
 from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
-from hexhub.cli.diagnostics.checks_upgrade import check_schema
-from hexhub.cli.diagnostics.cluster_state import inactivity, read_any_state, read_state
+from hexhub.cli.diagnostics.cluster_state import read_any_state, read_state
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -27,6 +24,9 @@ from hexhub.cli.maintenance.cluster_waiting import (
     wait_until_safe,
     warn_if_not_copied,
 )
+from hexhub.findings.cluster import problem_findings
+from hexhub.findings.identity import identity_findings, inactivity
+from hexhub.findings.upgrade import check_schema
 
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""

@@ -1,4 +1,4 @@
-"""The parts of `mirror add`, `export`, `import` and `doctor` that concern allowed sources."""
+"""The parts of `mirror add`, `export` and `import` that concern allowed sources."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from typing import Any
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.common.transfers import Upload
-from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import Malformed
 from hexhub.formats.dependencies import build_downloads
@@ -43,19 +42,6 @@ def _status(options: Options) -> dict[str, Any]:
 def has_sources(options: Options) -> bool:
     """Whether the hub has an allowed source. A hub before 0.4.0 has none."""
     return bool(_status(options)["sources"])
-
-
-def check_git(options: Options) -> Iterator[Finding]:
-    """Report a missing git program, and mirrored repositories that can no longer be updated."""
-    status = _status(options)
-    if status["sources"] and not status["git_installed"]:
-        problem = "git is not installed, so this node cannot serve Git dependencies"
-        yield Finding("sources", "bad", problem, "install git on every node")
-    for each in status.get("inaccessible", ()):
-        url, day = each["url"], each["since"][:10]
-        problem = f"{url} is private or deleted since {day}: the hub serves its last public state"
-        remedy = f"if it is private, or no project locks it: hexhub mirror source evict {url}"
-        yield Finding("sources", "note", problem, remedy)
 
 
 def parse_tools(given: Iterable[str]) -> dict[str, list[str]]:

@@ -1,27 +1,16 @@
-"""Reports how the hub verifies its upstreams, and guards the import of unsigned files."""
+"""Guards the import of unsigned files."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import Any
 
 from hexhub.cli.common.failures import is_unknown_route
-from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Failed, Options
 
 IMPORT_REQUIREMENTS = (
     "HEXHUB_UPSTREAM_VERIFY=tls on every node of the importing hub, and --trust-tls"
 )
-
-
-def check_trust(options: Options) -> Iterator[Finding]:
-    """Report signature failures, the verification mode, and upstreams that could forge files."""
-    reports = _request_reports(options)
-    if reports is None:
-        yield Finding("signatures", "note", "not checked: the node runs a release before 0.7.0")
-    for report in reports or ():
-        for each in report["findings"]:
-            yield Finding("signatures", each["level"], each["message"], each["next_step"])
 
 
 def require_tls_import(options: Options, upstreams: Collection[str], *, trust_tls: bool) -> None:

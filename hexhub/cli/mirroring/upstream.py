@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -11,7 +10,6 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
-from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.input_files import read_text
@@ -179,30 +177,6 @@ def remove(options: Options, name: str, consent: Consent, as_json: bool) -> None
 
 def show_removal(value: dict[str, Any], as_json: bool) -> None:
     show(value, as_json, f"Removed {value['name']}")
-
-
-def check_upstreams(options: Options) -> Iterator[Finding]:
-    """Test each named upstream for `doctor`. An outage is a note, since the cache covers it."""
-
-    def test(row: dict[str, Any]) -> Any:
-        path = f"/{quote_segment(row['name'])}/test"
-        return _request(options, "GET", path, timeout_s=TEST_TIMEOUT_S)
-
-    with ThreadPoolExecutor() as pool:
-        tested = list(pool.map(test, list_all(options)))
-    for row in tested:
-        name, outcome = row["name"], row["test"]
-        about = f"upstream {name}"
-        if outcome["status"] == "ok":
-            yield Finding(about, "ok", outcome["message"])
-        elif outcome["status"] == "skipped":
-            yield Finding(about, "note", outcome["message"])
-        elif outcome["status"] == "unreachable":
-            yield Finding(about, "note", outcome["message"], f"check {row['url']}")
-        else:
-            option = "--key-file FILE" if outcome["field"] == "key" else "--help"
-            message = f"{outcome['message']}; only cached files are served"
-            yield Finding(about, "bad", message, f"hexhub upstream set {name} {option}")
 
 
 COMMANDS = (upstream,)

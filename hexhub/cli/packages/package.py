@@ -11,6 +11,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.findings.packages import SERVE_AGAIN
 
 STATES = {
     "hosted": "hosted",
@@ -18,7 +19,6 @@ STATES = {
     "served": "deleted; the upstream package is served",
 }
 SERVED = {"own": "this hub's", "upstream": "the upstream"}
-SERVE_AGAIN = "hexhub package allow hexpm/NAME --wins upstream"
 
 
 @click.group("package", cls=CommandGroup)

@@ -67,6 +67,7 @@ ROUTES = {
     "POST /tables/rebuild": Behavior(Scope.NODE),
     "POST /config/reload": Behavior(Scope.NODE),
     "GET /health/{check}": Behavior(Scope.NODE_STATE),
+    "GET /findings": Behavior(Scope.NODE_STATE),
     "GET /whoami": Behavior(Scope.NODE_STATE),
     "GET /tasks": Behavior(Scope.NODE_STATE),
     "GET /storage": Behavior(Scope.NODE_STATE, "storage stats"),

@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
-from hexhub.cli import doctor
-from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_local, checks_network
-from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Options
 from hexhub.config import Config
+from hexhub.findings import cluster
+from hexhub.findings.finding import Finding
 from hexhub.formats.crypto import signing_key
+from hexhub.node.check_inputs import CheckInputs
 from hexhub.storage import s3_client
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated
@@ -144,7 +144,11 @@ def test_doctor_reports_the_lag_clock_and_reachability_of_each_member(tmp_path: 
         },
         "/cluster/clocks": {"hub2": -45.0, "hub3": None},
     }
-    found = list(checks_network.check_members(StubOptions(settings(tmp_path), fields)))
+    reachable, unreachable = cluster.check_members(fields["/cluster"])
+    explained = checks_network.explain_unreachable(
+        StubOptions(settings(tmp_path), fields), unreachable
+    )
+    found = [reachable, *cluster.check_clocks(fields["/cluster/clocks"]), explained]
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
     assert found[0].message == "follower, 3 entries behind, version 0.1.0"
     assert (found[1].level, found[1].message) == (
@@ -167,9 +171,9 @@ def test_doctor_reports_a_world_readable_or_mismatched_signing_key(tmp_path: Pat
         == f"SIGNING_KEY_FILE is {FINGERPRINT}"
     )
     same = StubOptions(config, {"/public-key": {"fingerprint": FINGERPRINT}})
-    assert [each.level for each in checks_network.check_signing_key(same)] == ["ok"]
+    assert [each.level for each in checks_network.check_signing_key(same)] == []
     other = StubOptions(config, {"/public-key": {"fingerprint": "SHA256:other"}})
-    assert [each.level for each in checks_network.check_signing_key(other)] == ["ok", "bad"]
+    assert [each.level for each in checks_network.check_signing_key(other)] == ["bad"]
     file.write_text("no key")
     assert only(checks_local.check_key_files(config), "keys").level == "bad"
 
@@ -266,13 +270,13 @@ def test_doctor_reports_an_unreachable_bucket(
 
 
 async def test_a_check_that_times_out_on_a_running_node_fails(tmp_path, monkeypatch):
-    def time_out(options):
-        raise ConnectionFailed("timed out")
+    async def time_out(self, route, read=CheckInputs.read, **options):
+        if route == "/backups":
+            raise TimeoutError
+        return await read(self, route, **options)
 
-    monkeypatch.setattr(doctor, "run_checks", lambda options: doctor._check_hub(options, set()))
-    monkeypatch.setattr(checks_network, "check_node", lambda options: ())
-    monkeypatch.setattr(doctor, "check_backups", time_out)
+    monkeypatch.setattr(CheckInputs, "read", time_out)
     async with operated(tmp_path) as node:
-        output = await node("doctor")
+        output = await node("doctor", PORT=node.hub.url.rpartition(":")[2])
     assert "BAD   backups: not checked: timed out" in output.out
     assert output.code == 1

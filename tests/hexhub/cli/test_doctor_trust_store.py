@@ -6,11 +6,11 @@ from weakref import WeakSet
 
 import pytest
 
-from hexhub.cli.diagnostics.checks_trust_store import check_trust_store
 from hexhub.cli.framework.node import Options
 from hexhub.outbound import compromised_roots, trust_store
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.doctor_settings import settings
+from tests.hexhub.cli.route_checks import check_trust_store
 from tests.hexhub.http import certificates
 from tests.ports import free_port
 from tests.support.node import RunningNode

@@ -7,12 +7,12 @@ import pytest
 
 from cluster import Member
 from hexhub import __version__
-from hexhub.cli import doctor
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed
-from hexhub.cli.diagnostics import checks_cluster, checks_sso, checks_upgrade
+from hexhub.cli.diagnostics import checks_upgrade
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.domain.core import cluster_version, settings
+from hexhub.findings import cluster, sso, upgrade
 from hexhub.schema import FormerName, Setting, schema
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.stubs import StubTransport
@@ -56,7 +56,8 @@ async def remove_a_name_that_exists_upstream(node):
 async def test_a_new_hub_has_no_action_and_no_pending_migration(node):
     value = await report(node)
     assert value["upgrade_actions"] == []
-    assert finding(value, "upgrade")["level"] == finding(value, "schema")["level"] == "ok"
+    assert "upgrade" not in {each["check"] for each in value["findings"]}
+    assert finding(value, "schema")["level"] == "ok"
     message = finding(value, "schema")["message"]
     assert f"schema {schema.number}, and no migration is pending" in message
     assert f"\n{message}\n" in (await node("cluster", "status")).out
@@ -88,7 +89,15 @@ async def test_actions_are_printed_once_after_the_other_findings_until_they_are_
     assert "sso scim-token" in grants
     value = await report(node)
     assert value["upgrade_actions"][1]["findings"] == [finding(value, "grants")]
-    assert set(finding(value, "grants")) == {"check", "message", "about", "said", "level", "fix"}
+    assert set(finding(value, "grants")) == {
+        "check",
+        "message",
+        "about",
+        "said",
+        "level",
+        "fix",
+        "members",
+    }
 
     assert (await node("package", "allow", "hexpm/pine", "--wins", "upstream")).code == 0
     assert await actions(node) == ["unknown_creators"]
@@ -107,17 +116,19 @@ async def test_an_outside_owner_is_an_action_only_at_the_full_level(node):
 
 
 @pytest.mark.parametrize(
-    ("check", "about", "error"),
+    ("route", "about", "error"),
     [
-        ("check_withheld_names", "names", ConnectionFailed("timed out")),
-        ("check_organization_keys", "keys", Failed("no such route", ExitCode.NOT_FOUND)),
+        ("/names/withheld", "names", ConnectionFailed("timed out")),
+        ("/keys/narrowed", "keys", Failed("no such route", ExitCode.NOT_FOUND)),
     ],
 )
-async def test_an_incomplete_check_is_not_a_success(node, monkeypatch, check, about, error):
-    def fail(options):
-        raise error
+async def test_an_incomplete_check_is_not_a_success(node, monkeypatch, route, about, error):
+    def fail(options, method, path, request=Options.request, **more):
+        if path in ("/findings", route):
+            raise error
+        return request(options, method, path, **more)
 
-    monkeypatch.setattr(doctor, check, fail)
+    monkeypatch.setattr(Options, "request", fail)
     summary = finding(await report(node), "upgrade")
     assert summary["level"] == "note"
     assert summary["message"].endswith(f"did not complete: {about}")
@@ -131,12 +142,10 @@ def test_a_stopped_node_is_not_a_success(tmp_path):
 
 def test_the_sso_and_encryption_checks_name_their_actions():
     rows = [{"name": "vera"}]
-    options = Options(None, None)
-    secrets = {"stale": False, "unreadable": rows}
-    options.transport = StubTransport(
-        {"/sso/status": dict.fromkeys(checks_sso.GAPS, rows), "/secret/status": secrets}
-    )
-    found = [*checks_sso.check_deprovisioning(options), *checks_sso.check_encrypted_values(options)]
+    found = [
+        *sso.check_deprovisioning(dict.fromkeys(sso.GAPS, rows)),
+        *sso.check_encrypted_values({"stale": False, "unreadable": rows}),
+    ]
     assert list(checks_upgrade.list_outstanding(found)) == [
         "restricted_accounts",
         "earlier_issuers",
@@ -148,7 +157,7 @@ def test_the_sso_and_encryption_checks_name_their_actions():
 @pytest.mark.parametrize(("other", "action"), [("0.4.0", "mixed_versions"), ("", "")])
 def test_an_unknown_version_is_not_an_action(other, action):
     members = [{"name": "a", "version": "0.5.0"}, {"name": "b", "version": other}]
-    assert checks_cluster._versions(members).action == action
+    assert cluster._versions(members).action == action
 
 
 def member(name, schema, *, reachable=True, replica=False):
@@ -171,7 +180,7 @@ def member(name, schema, *, reachable=True, replica=False):
 )
 def test_the_migration_names_the_members_that_it_waits_for(stored, other, level, expected):
     migration = cluster_version.describe_migration(stored, [member("a", 4), other])
-    found = checks_upgrade.check_schema({"schema": stored, "quorum": True, "migration": migration})
+    found = upgrade.check_schema({"schema": stored, "quorum": True, "migration": migration})
     assert found.level == level
     assert expected in found.message
 
@@ -179,21 +188,23 @@ def test_the_migration_names_the_members_that_it_waits_for(stored, other, level,
 def test_an_unknown_migration_is_not_a_success_and_promises_no_downgrade():
     pending = cluster_version.describe_migration(3, [member("a", 4), member("b", 3)])
     for state in ({}, {"schema": 4}, {"schema": 3, "quorum": False, "migration": pending}):
-        found = checks_upgrade.check_schema(state)
+        found = upgrade.check_schema(state)
         assert (found.level, "downgraded" in found.message) == ("note", False)
 
 
 @pytest.mark.parametrize("inactive", [{"former_member": True}, {"suspended": "a copy is running"}])
 def test_a_node_without_the_current_data_reports_no_success(inactive):
     migration = cluster_version.describe_migration(4, [member("a", 4)])
-    schema = checks_upgrade.check_schema({"schema": 4, "migration": migration} | inactive)
-    found = checks_upgrade.review_actions(None, [schema], set())
+    schema = upgrade.check_schema({"schema": 4, "migration": migration} | inactive)
+    options = Options(None, None)
+    options.transport = StubTransport({"/cluster": {"members": []}})
+    found = checks_upgrade.review_actions(options, [schema], set())
     assert [(each.about, each.level) for each in found] == [("schema", "note"), ("upgrade", "note")]
 
 
 def test_the_upgrade_page_marks_each_action_under_its_release():
     sections = PAGE.read_text().split("\n## Upgrade ")
-    for name, action in checks_upgrade.ACTIONS.items():
+    for name, action in upgrade.ACTIONS.items():
         if name != "mixed_versions":  # this is the procedure itself
             (text,) = [each for each in sections if action.release in each.partition("\n")[0]]
             assert f"`{name}`" in text

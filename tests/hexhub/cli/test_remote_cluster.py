@@ -187,7 +187,7 @@ async def test_a_command_stays_on_the_first_node_that_describes_itself(pair, mon
 
     monkeypatch.setattr(remote_execution, "execute", recording)
     assert (await pair("doctor")).err.count("hexhub: node a\n") == 1
-    assert targets["/api/admin/health/all"] == targets["/api/admin/storage/status"] == "a"
+    assert targets["/api/admin/health/all"] == targets["/api/admin/findings"] == "a"
 
 
 async def test_a_write_that_is_not_idempotent_is_never_repeated(pair, monkeypatch):

@@ -8,7 +8,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from hexhub.cli.doctor import check_rules
 from hexhub.cli.framework.node import Options
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.download_history_search import Filter
@@ -23,6 +22,7 @@ from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.hubs import AGENT
+from tests.hexhub.cli.route_checks import check_rules
 from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.support.advisories import record

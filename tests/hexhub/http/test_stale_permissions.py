@@ -40,7 +40,7 @@ def test_account_and_permission_routes_never_use_stale_permissions() -> None:
     }
     overview = {"/admin", "/admin/live", "/admin/cluster"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
-    overview.add("/api/admin/cluster")
+    overview |= {"/api/admin/cluster", "/api/admin/findings"}
     key_lists = {
         f"/{base}/{{repository}}/{path}" for base in ("repos", "upstreams") for path in KEY_LISTS
     }

@@ -1,18 +1,16 @@
 """The wiring of background tasks: each is scheduled, runs, and is visible when it fails."""
 
-import asyncio
+import json
 import re
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from hexhub import config
-from hexhub.cli.diagnostics import checks_cluster
-from hexhub.local import control_socket
 from hexhub.node import background_tasks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.findings.overview import checked_overview, listed
 from tests.support.node import ROOT
 
 NOT_CONFIGURED_HERE = {
@@ -20,7 +18,7 @@ NOT_CONFIGURED_HERE = {
     *("rate_limit_sync", "storage_backfill", "replica_eviction", "replica_sweep", "replica_upload"),
     *("storage_migration", "storage_migration_fetch", "storage_sharing"),
     *("mirror_poll", "mirror_refresh", "mirror_signatures", "restored_hub", "backup_assignment"),
-    *("docs_index", "metrics_history", "saved_lists", "tls_certificate"),
+    *("docs_index", "saved_lists", "tls_certificate"),
 }
 """These need an upstream or a cluster, or start with the listener."""
 
@@ -53,13 +51,10 @@ async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
     node, tasks, tmp_path, monkeypatch
 ):
     hub = node.hub
-    options = SimpleNamespace(
-        request=lambda *request: control_socket.request(node.data_dir, *request)[1]
-    )
 
     async def doctor():
-        findings = await asyncio.to_thread(list, checks_cluster.check_background_tasks(options))
-        return {finding.about: finding.level for finding in findings}
+        findings = json.loads((await node("doctor", "--json")).out)["findings"]
+        return {each["about"]: each["level"] for each in findings}
 
     def unreadable(_):
         raise PermissionError("access denied")
@@ -76,10 +71,10 @@ async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
     await hub.user("root", password="a good password", admin=True)
     browser = Browser(hub)
     await browser.sign_in("root", "a good password")
-    assert "backup failing" in (await browser.get("/admin")).text
+    assert "task backup" in listed(await checked_overview(browser), "bad")
     assert "PermissionError: access denied" in (await browser.get("/admin/jobs")).text
 
     assert await hub.hub.tasks.run_once(tasks["backup"])
     assert len(await hub.hub.backups.entries()) == 1
     assert (await doctor())["task backup"] == "ok"
-    assert "none failing" in (await browser.get("/admin")).text
+    assert "No problems" in await checked_overview(browser)

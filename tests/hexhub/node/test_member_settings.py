@@ -6,10 +6,10 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from hexhub.cli.diagnostics.checks_settings import settings_findings
 from hexhub.config import values
 from hexhub.derived.cluster_settings import FILES_INTERVAL_S
 from hexhub.domain.operations import member_settings
+from hexhub.findings.settings import settings_findings
 from hexhub.formats.configuration.strictness import INHERITED
 from hexhub.node import background_tasks
 from hexhub.node.local_settings import COMPARED

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from hexhub.cli.doctor import check_administrators
 from hexhub.domain.accounts import suspension
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.findings.access import check_administrators
 from hexhub.schema import Mail, User
 from hexhub.tasks import missing_administrators
 from tests.hexhub.browser import Browser
+from tests.hexhub.findings.overview import checked_overview
 from tests.hexhub.hubs import TestHub
 
 PASSWORD = "a good password"
@@ -39,12 +40,12 @@ async def test_an_organization_without_an_administrator_is_reported_once(hub: Te
     assert await run_check(hub) == []
     browser = Browser(hub)
     await browser.sign_in("boss", PASSWORD)
-    assert "No active administrator" not in (await browser.get("/admin")).text
+    assert "no active administrator" not in await checked_overview(browser)
     await deprovision(hub, "mara")
     emails = [("boss@example.org", "acme")]
     assert await run_check(hub) == emails
     assert await run_check(hub) == emails
-    assert "No active administrator for acme" in (await browser.get("/admin")).text
+    assert "acme has no active administrator" in await checked_overview(browser)
     await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
     assert await run_check(hub) == emails
     await deprovision(hub, "mara")
@@ -60,21 +61,10 @@ async def test_a_hub_without_an_administrator_emails_the_operator(hub: TestHub) 
         assert view.get(User, "boss").admin
 
 
-class Node:
-    """What a node answers to the doctor."""
-
-    def __init__(self, found: list[dict[str, object]]) -> None:
-        self.found = found
-
-    def request(self, method: str, path: str) -> list[dict[str, object]]:
-        assert (method, path) == ("GET", "/unattended")
-        return self.found
-
-
 def test_doctor_suggests_commands_to_restore_an_administrator() -> None:
-    assert not list(check_administrators(Node([])))
+    assert not list(check_administrators([]))
     rows = [{"name": "this hub", "hub": True}, {"name": "acme", "hub": False}]
-    hub, acme = check_administrators(Node(rows))
+    hub, acme = check_administrators(rows)
     assert (hub.level, acme.level) == ("bad", "bad")
     assert hub.fix == "hexhub user resume NAME, or hexhub user admin NAME"
     assert acme.fix.endswith("hexhub org member add acme NAME --role admin")

@@ -1,4 +1,4 @@
-"""The health checks as an operator route, which can address one node through a load balancer."""
+"""The health checks and the findings, as routes that can address one node behind a load balancer."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.operations import health_checks
 
 routes = Routes(operator_pipeline)
@@ -29,3 +29,25 @@ async def run_check(call: Call) -> object:
     body, status = await check(call)
     # Always 200, because a load balancer would retry a 503 on a healthy node.
     return {"status": status, "body": body}
+
+
+@routes.get("/findings", allow=READ)
+@Spec(
+    returns="""{node: str, renewing: bool, findings: [{check: str, level: str, members: [str],
+    message: str, fix: str, upgrade_action: str|null, unchecked: bool, local: bool,
+    checked_at: time|null}]}"""
+)
+async def list_findings(call: Call, *, renew: Query[bool]) -> object:
+    """List the stored results of this node's checks, and the other members' problems and notes.
+
+    With `renew`, every member runs its checks again. Repeat the request without it, on the same
+    node, until `renewing` is false.
+    """
+    hub = call.hub
+    if renew:
+        await hub.checks.renew(hub.timings.inline_read_s)
+    return {
+        "node": hub.node.settings.name,
+        "renewing": hub.checks.is_renewing,
+        "findings": [each.as_json() for each in hub.findings.current(hide_names=call.unconfirmed)],
+    }

@@ -81,10 +81,16 @@ def health(hub: Hub) -> dict[str, object]:
 
 async def verify(hub: Hub) -> dict[str, object]:
     """Repeat the test with every member, and return the results."""
+    if hub.files.migration is not None:
+        await hub.files.migration.sharing.check(again=True)
+    return report(hub)
+
+
+def report(hub: Hub) -> dict[str, object]:
+    """Return the results of the last test with each member."""
     if hub.files.migration is None:
         return {"sharing": "verified", "problem": None, "migration": "none", "members": []}
     sharing = hub.files.migration.sharing
-    await sharing.check(again=True)
     problem, members, migration = sharing.problem(), sharing.members(), sharing.migration
     return {
         "sharing": _summarize(problem, members),

@@ -8,6 +8,7 @@ from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.response_info import FAILURE_HEADER
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
+from tests.hexhub.findings.overview import listed
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
 from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses
 from tests.support import chained_upstream
@@ -156,7 +157,7 @@ async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world
         return (
             [each["level"] for each in findings if SETTING in each["fix"]],
             b'signature_failures{upstream="hexpm"} 1.0' in (await get(node, "/metrics")).body,
-            SETTING in (await browser.get("/admin")).text,
+            SETTING in listed((await browser.get("/admin")).text, "bad").get("signatures", ""),
         )
 
     await get(node, "/packages/oak")

@@ -1,35 +1,24 @@
-"""Checks of `hexhub doctor` for storage ownership, sharing, garbage collection and damage."""
+"""Checks of storage ownership, sharing, garbage collection and damage."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
-from hexhub.cli.common.failures import explain_unknown_route
-from hexhub.cli.diagnostics.checks_local import Finding
-from hexhub.cli.framework.node import Failed, Options
+from hexhub.findings.finding import Finding
 from hexhub.storage.ownership import DETACHED_ADVICE, RESTORE_ADVICE, describe_empty_hub
 
 CLAIM = "if no other cluster uses this storage, run `hexhub storage claim`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
+SHARE = "see docs/operations/storage.md#shared-storage-in-a-cluster"
 REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage sweep`"
 
 
-def check_storage(options: Options) -> Iterator[Finding]:
-    """Report the state of the node's storage and garbage collection."""
-    yield from _check_collection(options)
-    yield from _check_sharing(options)
-
-
-def _check_sharing(options: Options) -> Iterator[Finding]:
+def check_sharing(status: dict[str, Any]) -> Iterator[Finding]:
+    """Report members that use other storage, and a migration."""
     about = "shared storage"
-    try:
-        with explain_unknown_route():
-            status = options.request("GET", "/storage/sharing")
-    except Failed as error:
-        yield Finding(about, "note", f"not checked: {error}")
-        return
     if status["problem"]:
-        yield Finding(about, "bad", status["problem"])
+        yield Finding(about, "bad", status["problem"], SHARE)
     elif status["sharing"] == "verified" and status["members"]:
         names = ", ".join(each["name"] for each in status["members"])
         yield Finding(about, "ok", f"verified with {names}")
@@ -37,19 +26,15 @@ def _check_sharing(options: Options) -> Iterator[Finding]:
         if member["sharing"] == "unverified":
             yield Finding(about, "note", f"not verified: {member['detail']}")
         elif member["sharing"] == "mismatch" and not status["problem"]:
-            yield Finding(about, "bad", member["detail"])
+            yield Finding(about, "bad", member["detail"], SHARE)
     if status["migration"] != "none":
         message = f"in progress ({status['migration']}); garbage collection is suspended"
         yield Finding("storage migration", "note", message, "hexhub storage migration status")
 
 
-def _check_collection(options: Options) -> Iterator[Finding]:
+def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
+    """Report the storage's ownership, garbage collection and damaged objects."""
     about = "garbage collection"
-    try:
-        status = options.request("GET", "/storage/status")
-    except Failed as error:
-        yield Finding(about, "note", f"not checked: {error}")
-        return
     if status.get("needs_restore"):
         yield Finding("storage", "bad", describe_empty_hub("the storage"), RESTORE_ADVICE)
     elif status.get("detached"):
@@ -62,6 +47,6 @@ def _check_collection(options: Options) -> Iterator[Finding]:
         yield Finding(about, "bad", f"halted: {status['halted']}", REVIEW)
     else:
         yield Finding(about, "ok", "enabled; no other cluster uses this storage")
-    if status["damaged"]:
+    if status["damaged"] and not status.get("detached"):  # which explains the missing objects
         counts = f"{status['missing']} missing, {status['damaged'] - status['missing']} corrupt"
         yield Finding("objects", "bad", counts, "hexhub storage verify --repair")

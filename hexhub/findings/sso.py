@@ -1,12 +1,12 @@
-"""Doctor checks for SSO deprovisioning and encrypted values."""
+"""Checks of SSO deprovisioning and encrypted values."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
-from hexhub.cli.diagnostics.checks_local import Finding
-from hexhub.cli.diagnostics.checks_upgrade import ACTIONS
-from hexhub.cli.framework.node import Options
+from hexhub.findings.finding import Finding
+from hexhub.findings.upgrade import ACTIONS
 
 NAMES_SHOWN = 10
 GAPS = {
@@ -42,9 +42,8 @@ def _names(rows: list[dict[str, str]]) -> str:
     return f"{names} and {len(rows) - NAMES_SHOWN} more" if len(rows) > NAMES_SHOWN else names
 
 
-def check_deprovisioning(options: Options) -> Iterator[Finding]:
+def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
     """Report users who would retain access after leaving."""
-    status = options.request("GET", "/sso/status")
     for key, (title, advice) in GAPS.items():
         if status.get(key):  # a node before 0.5.0 reports fewer
             fix = f"{advice}; for details run `hexhub sso status`"
@@ -53,9 +52,8 @@ def check_deprovisioning(options: Options) -> Iterator[Finding]:
             yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
 
 
-def check_encrypted_values(options: Options) -> Iterator[Finding]:
+def check_encrypted_values(status: dict[str, Any]) -> Iterator[Finding]:
     """Report a stale root secret, and values that the current one does not decrypt."""
-    status = options.request("GET", "/secret/status")
     if status["stale"]:
         fix = "restart every node with the new SECRET_KEY_BASE"
         yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)

@@ -1,13 +1,23 @@
-"""Findings about copied members and diverged histories, for `doctor` and `cluster status`."""
+"""Findings about inactive nodes, copied members and diverged histories."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
 
-from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.findings.finding import Finding
 
 MANUAL = "see docs/operations/ownership.md#copied-and-rolled-back-nodes"
+REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
+
+
+def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
+    """Return why a node is unjoined or superseded, and the next step."""
+    if state.get("state") in ("unjoined", "superseded") and state.get("state_reason"):
+        return state["state_reason"], state["next_step"]
+    if state.get("former_member"):  # a release before 0.5.0 reports only this
+        return "this node is no longer a cluster member", REJOIN
+    return None
 
 
 def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:

@@ -1,29 +1,30 @@
-"""The check of `hexhub doctor` for scheduled backups."""
+"""The check of scheduled backups."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
+from typing import Any
 
-from hexhub.cli.diagnostics.checks_local import Finding, now
-from hexhub.cli.framework.node import Options
+from hexhub.findings.finding import Finding
 
 ABOUT = "latest backup"
 RUN = "fix the cause, then run `hexhub backup run`"
+NOT_SCHEDULED = Finding(
+    "backups",
+    "note",
+    "not scheduled on this node",
+    "set HEXHUB_BACKUP_DIR on every member (docs/operations/backup.md)",
+)
 
 
-def check_backups(options: Options) -> Iterator[Finding]:
-    """Report an unreachable or foreign destination, and failed or overdue backups."""
-    with options.open("GET", "/backups", check=False) as response:
-        if response.status == 404:
-            if options.is_remote:  # locally, the settings check reports this
-                fix = "set HEXHUB_BACKUP_DIR on every member (docs/operations/backup.md)"
-                yield Finding("backups", "note", "not scheduled on this node", fix)
-            return
-        if response.status != 200:
-            yield Finding(ABOUT, "bad", str(response.failure()), RUN)
-            return
-        status = response.json()
+def report_unreadable(reason: str) -> Finding:
+    """Report a destination that the node cannot list."""
+    return Finding(ABOUT, "bad", reason, RUN)
+
+
+def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
+    """Report a foreign destination, and failed or overdue backups."""
     if status.get("tables_only"):
         yield Finding(
             "backup content",
@@ -59,11 +60,11 @@ def check_backups(options: Options) -> Iterator[Finding]:
         times.append(latest["at"])  # the file may be in another member's directory
     limit = timedelta(seconds=2 * status["interval_seconds"])
     # A backup that a wrong clock dated in the future must not hide overdue ones.
-    plausible = (at for at in map(datetime.fromisoformat, times) if at - now() < limit)
+    plausible = (at for at in map(datetime.fromisoformat, times) if at - now < limit)
     newest = max(plausible, default=None)
     if newest is None:
         yield Finding(ABOUT, "note", f"none yet in {status['location']}", "hexhub backup run")
-    elif now() - newest > limit:
+    elif now - newest > limit:
         yield Finding(ABOUT, "bad", f"overdue: created {newest:%Y-%m-%d %H:%M} UTC", RUN)
     else:
         yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC {place}")

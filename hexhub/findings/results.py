@@ -1,0 +1,162 @@
+"""Holds this node's latest findings, and combines them with those in the members' reports.
+
+Reports need no write, so the list remains available with a full disk or without a quorum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from hexhub.clock import Clock
+from hexhub.findings.backups import NOT_SCHEDULED
+from hexhub.findings.catalog import SOURCES, Check, Cost, Source
+from hexhub.findings.finding import Finding, by_severity, merge_identical, unchecked
+from hexhub.health.member_health import MemberHealth
+from hexhub.health.reports import NEVER
+
+SHARED_BYTES_MAX = 16 * 1024
+OUTDATED_S = 120.0
+"""A member whose event loop hangs keeps sending its last report."""
+SCANNED = {each.about for source in SOURCES if source.cost is Cost.TABLES for each in source.checks}
+
+
+class SharedFindings(msgspec.Struct, frozen=True, kw_only=True):
+    """A member's own findings. The field names are part of the wire format."""
+
+    findings: list[Finding]
+    sent_at: datetime
+    """On the sender's clock, like the findings' times."""
+    request: str = ""
+    """The token of this member's request that all members run their checks."""
+    completed: dict[str, str] = {}
+    """The last token of each member that this one has completed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Result:
+    findings: dict[Check, list[Finding]]
+    started_at: float
+    checked_at: datetime
+
+
+class Findings:
+    """Reading the list runs no check and sends no request. `runner.py` stores the results."""
+
+    def __init__(self, health: MemberHealth, clock: Clock) -> None:
+        self._health = health
+        self._clock = clock
+        self._results: dict[Source, _Result] = {}
+        self._overdue_at: dict[str, float] = {}
+
+    def store(self, source: Source, found: dict[Check, list[Finding]], started_at: float) -> None:
+        """Store the results of a route's checks, unless a later run has finished first."""
+        if source not in self._results or self._results[source].started_at <= started_at:
+            self._results[source] = _Result(found, started_at, self._clock.now())
+
+    def of_source(self, source: Source) -> list[Finding]:
+        """Return the stored results of a route's checks."""
+        result = self._results.get(source)
+        return [each for found in result.findings.values() for each in found] if result else []
+
+    def record_overdue(self, members: list[str]) -> None:
+        """Record the members that did not complete a requested run in time."""
+        self._overdue_at = dict.fromkeys(members, self._clock.monotonic())
+
+    def period(self) -> tuple[datetime, datetime] | None:
+        """The times of this node's oldest and newest result of a scheduled check."""
+        times = [r.checked_at for each, r in self._results.items() if each.cost is not Cost.VENDOR]
+        return (min(times), max(times)) if times else None
+
+    def current(self, *, hide_names: bool = False) -> list[Finding]:
+        """Return this node's results, followed by the other members' problems and notes.
+
+        `hide_names` is for a caller whose permissions cannot be confirmed.
+        """
+        others = (replace(each, is_local=False) for each in self._of_other_members())
+        found = [*self._own(), *others]
+        if hide_names:
+            hidden = "the details are hidden until this node reaches a leader"
+            found = [
+                replace(each, message=hidden, fix="") if each.about in SCANNED else each
+                for each in found
+            ]
+        return merge_identical(found)
+
+    def _own(self, *, to_share: bool = False) -> Iterator[Finding]:
+        name, now, is_complete = self._health.name, self._clock.monotonic(), True
+        for source in SOURCES:
+            if (result := self._results.get(source)) is None:
+                is_complete &= source.cost is Cost.VENDOR
+                continue
+            is_complete &= source.cost is not Cost.MEMORY or now - result.started_at < OUTDATED_S
+            for check, found in result.findings.items():
+                for each in found:
+                    if not to_share or _concerns_others(check, each):
+                        members = (name,) if check.is_per_member else each.members
+                        yield replace(each, members=members, checked_at=result.checked_at)
+        if not is_complete:
+            yield _unchecked_member(name, "some of its checks have no current result")
+
+    def _of_other_members(self) -> Iterator[Finding]:
+        node, received, now = self._health.node, self.received(), self._clock.monotonic()
+        for member in node.members():
+            # Replicas do not connect to each other.
+            if (name := member.name) == self._health.name or (node.replica and member.replica):
+                continue
+            if name in received:
+                yield from received[name].findings
+                if now - self._overdue_at.get(name, NEVER) < OUTDATED_S:
+                    yield _unchecked_member(name, "it did not finish the requested checks in time")
+            elif member.reachable:
+                version = member.version or "unknown"
+                yield _unchecked_member(name, f"it has sent no results (version {version})")
+            else:
+                yield _unchecked_member(name, "it is unreachable")
+
+    def received(self) -> dict[str, SharedFindings]:
+        """Return the other members' current reports, with the findings' times on this clock."""
+        found = {}
+        for name, report in self._health.received().items():
+            if (age_s := self._clock.monotonic() - report.findings_at) >= OUTDATED_S:
+                continue
+            try:
+                shared = msgspec.msgpack.decode(report.findings, type=SharedFindings)
+            except (msgspec.DecodeError, UnicodeDecodeError):
+                continue
+            offset = self._clock.now() - timedelta(seconds=age_s) - shared.sent_at
+            findings = [
+                replace(each, checked_at=each.checked_at and each.checked_at + offset)
+                for each in shared.findings
+            ]
+            found[name] = msgspec.structs.replace(shared, findings=findings)
+        return found
+
+    def encode(self, request: str, completed: dict[str, str]) -> bytes:
+        """Encode this member's findings for its report. If they do not fit, problems come first."""
+        findings, size = by_severity(self._own(to_share=True)), 0
+        for position, each in enumerate(findings):
+            size += len(msgspec.msgpack.encode(each))
+            if size > SHARED_BYTES_MAX:
+                reason = f"{len(findings) - position} more findings do not fit into its report"
+                rest = replace(_unchecked_member(self._health.name, reason), level=each.level)
+                findings = [*findings[:position], rest]
+                break
+        return msgspec.msgpack.encode(
+            SharedFindings(
+                findings=findings, sent_at=self._clock.now(), request=request, completed=completed
+            )
+        )
+
+
+def _concerns_others(check: Check, finding: Finding) -> bool:
+    """A member needs no backup settings while a voter has them, which `check_cluster` verifies."""
+    return check.is_per_member and finding.level != "ok" and finding != NOT_SCHEDULED
+
+
+def _unchecked_member(name: str, reason: str) -> Finding:
+    finding = unchecked(f"member {name}", reason, f"run `hexhub doctor` on {name}")
+    return replace(finding, members=(name,))
