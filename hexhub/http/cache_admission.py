@@ -21,7 +21,11 @@ OnCached: TypeAlias = Callable[[CachedResponse, bytes, Grant | None], None]
 
 
 def admit(
-    lookup: CacheLookup, call: Call, response: StreamResponse, on_cached: OnCached | None
+    lookup: CacheLookup,
+    call: Call,
+    response: StreamResponse,
+    counted: tuple[str, ...],
+    on_cached: OnCached | None,
 ) -> str:
     """Cache a response that was sent, if possible. Returns why the request was not a hit."""
     request, terms = call.request, call.cache_terms
@@ -62,7 +66,7 @@ def admit(
         scope=grant.scope if grant else "",
         actor=terms.actor,
         limited=call.rate_limited,
-        counted=terms.counted if request.method == "GET" else (),
+        counted=counted,
         validated_at=terms.validated_at,
         renewed_by=terms.renewed_by,
         deadline=terms.deadline,

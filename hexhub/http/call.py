@@ -65,6 +65,10 @@ class Call:
     """`OWNER/NAME` of a known key that is not valid, for the request log only."""
     download: DownloadedRelease | None = None
     """The release that cache hits of this response add to the download history."""
+    mirrored_package: str | None = None
+    """The package whose upstream tarball the response has, for the daily totals."""
+    refusal: str | None = None
+    """Why a repository did not serve a file: denied, removed, withheld, absent or unavailable."""
     rate_limited: bool = False
     """Whether the route counts against rate limits."""
     _ip: str | None = None

@@ -29,6 +29,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.cache_admission import OnCached, admit
 from hexhub.http.call import Call
 from hexhub.http.request_log import RequestLog
+from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.lookup import CacheLookup, new_request_id
 from hexhub.http.response_cache.request_matcher import REQUEST_ID_LENGTHS
 from hexhub.http.routes import Access, Handler, Route, Router
@@ -186,6 +187,7 @@ class Dispatcher:
             if call.message and not client_workarounds.crashes_on_message(call.user_agent):
                 response.headers["X-Hex-Message"] = call.message
             await response.prepare(call.request)
+        counted = hit_counts.count_response(call, response)
         try:
             if isinstance(response, Streamed) and call.request.method != "HEAD":
                 await response.send(call.request)
@@ -207,7 +209,7 @@ class Dispatcher:
             return response
         self._record(call, response.status, began, request_id)
         if self._cache is not None:
-            result = admit(self._cache, call, response, self.on_cached)
+            result = admit(self._cache, call, response, counted, self.on_cached)
             self._metrics.cache_results.counts[result] += 1
         return response
 

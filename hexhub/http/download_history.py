@@ -33,6 +33,7 @@ def record_tarball(
     """Record the response to a tarball request, if it is a download."""
     if call.request.method != "GET" or response.status not in DOWNLOAD_STATUSES:
         return
+    call.mirrored_package = package if mirrored else None
     releases = record(call, repository, package, [version], mirrored=mirrored)
     if releases:
         call.download = releases[0]

@@ -12,6 +12,7 @@ from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.node import (
+    daily_usage,
     empty_hub,
     hub_config_watcher,
     outbound_tasks,
@@ -56,6 +57,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
+    yield daily_usage.task(hub)
     yield hub.download_history.task()
     yield download_history_cleanup.task(
         store, now, lambda: hub.access_settings.download_history_days

@@ -44,7 +44,7 @@ from hexhub.schema.credentials import (
     Token,
 )
 from hexhub.schema.download_history import DownloadGap, DownloadRecord
-from hexhub.schema.downloads import Downloads, DownloadTotal
+from hexhub.schema.downloads import DailyUsage, Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, CredentialReference, Job, OperationLock, PendingOperation
 from hexhub.schema.mirror import (
@@ -148,6 +148,7 @@ __all__ = [
     "CachedFileUse",
     "CiLogin",
     "CredentialReference",
+    "DailyUsage",
     "DayFindings",
     "Delivery",
     "DeviceCode",

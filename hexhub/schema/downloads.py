@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from cluster import Record
 from hexhub.schema.base import schema
 
@@ -31,3 +33,18 @@ class DownloadTotal(Record, kw_only=True):
     through: str
     count: int = 0
     recent: tuple[int, ...] = ()
+
+
+@schema.table("daily_usage", key=("day",))
+class DailyUsage(Record, kw_only=True):
+    """The whole hub's use on one day (`YYYY-MM-DD`, UTC). Since schema 7."""
+
+    day: str
+    totals: dict[str, int] = msgspec.field(default_factory=dict)
+    """The counters that domain/catalog/daily_usage.py names."""
+    packages: dict[str, int] = msgspec.field(default_factory=dict)
+    """The downloads of the most used packages of the public upstream."""
+    storage: dict[str, int] = msgspec.field(default_factory=dict)
+    """The stored bytes at the day's first measurement."""
+    batches: tuple[tuple[str, int], ...] = ()
+    """The last batch number of each recent writer, oldest first."""

@@ -1,4 +1,4 @@
-"""Tracks download counts and the last use of keys and sessions.
+"""Tracks download counts, the daily totals, and the last use of keys and sessions.
 
 Each write costs a Raft log entry, so values are buffered and flushed periodically and at shutdown.
 A crash loses the counts of the last five seconds.
@@ -7,9 +7,11 @@ A crash loses the counts of the last five seconds.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
+import secrets
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from itertools import count, islice
 from typing import TYPE_CHECKING
 
 import structlog
@@ -17,7 +19,7 @@ import structlog
 from cluster import ClusterError
 from hexhub.domain.accounts import sessions
 from hexhub.domain.auth import keys
-from hexhub.domain.catalog import downloads
+from hexhub.domain.catalog import daily_usage
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import Key, KeyUse, Release, SessionUse
 
@@ -38,6 +40,10 @@ class UsageCounters:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._downloads: Counter[tuple[str, str, str, str]] = Counter()
+        self._days: defaultdict[str, daily_usage.Counts] = defaultdict(daily_usage.Counts)
+        self._writer, self._numbers = secrets.token_hex(8), count()
+        self._unconfirmed: daily_usage.Batch | None = None
+        """A batch that may have committed, so it must be repeated unchanged."""
         self._uses: dict[str, KeyUse] = {}
         self._flushing = asyncio.Lock()
         self._session_uses: dict[str, SessionUse] = {}
@@ -55,6 +61,13 @@ class UsageCounters:
         row = (repository, package, version, now.date().isoformat())
         if row in self._downloads or len(self._downloads) < WAITING_MAX:
             self._downloads[row] += times
+
+    def add_to_total(self, name: str, now: datetime, amount: int, package: str = "") -> None:
+        """Increase a daily total, and with `package` the downloads of that public package."""
+        counts = self._days[now.date().isoformat()]
+        counts.totals[name] += amount
+        if package and (package in counts.packages or len(counts.packages) < WAITING_MAX):
+            counts.packages[package] += amount
 
     def key_use(self, key: Key, now: datetime, ip: str, user_agent: str) -> None:
         """Record the use of a key, at most every five minutes."""
@@ -85,7 +98,7 @@ class UsageCounters:
             )
 
     def task(self) -> Task:
-        """Return the periodic flush task. It is shielded: canceling would count a batch twice."""
+        """Return the periodic flush task. It is shielded, so that a shutdown awaits its batch."""
         return Task("usage_counters", lambda: asyncio.shield(self._flush()), FLUSH_EVERY_S)
 
     async def flush(self) -> None:
@@ -99,13 +112,13 @@ class UsageCounters:
         async with self._flushing:
             for collect in self.sources:
                 collect()
-            while self._downloads:
-                batch = dict(list(self._downloads.items())[:BATCH_MAX])
-                await self._store.transact(downloads.add, batch)
-                self._downloads.subtract(batch)
-                for row in batch:  # other zero counts are yet to be written
-                    if not self._downloads[row]:
-                        del self._downloads[row]
+            await self._write_unconfirmed()
+            # Counts that arrive meanwhile wait, or steady traffic would cause continuous writes.
+            releases = Counter(row[3] for row in self._downloads)
+            for day in sorted({*releases, *self._days}):
+                for _ in range(0, max(releases[day], 1), BATCH_MAX):
+                    self._unconfirmed = self._take_batch(day)
+                    await self._write_unconfirmed()
             while self._uses:
                 uses = list(self._uses.values())[:BATCH_MAX]
                 await self._store.transact(keys.record_uses, uses)
@@ -116,3 +129,14 @@ class UsageCounters:
                 await self._store.transact(sessions.record_uses, seen)
                 for session_use in seen:
                     del self._session_uses[session_use.session]
+
+    def _take_batch(self, day: str) -> daily_usage.Batch:
+        rows = list(islice((row for row in self._downloads if row[3] == day), BATCH_MAX))
+        releases = {row: self._downloads.pop(row) for row in rows}
+        counts = self._days.pop(day, daily_usage.Counts())
+        return daily_usage.Batch(self._writer, next(self._numbers), day, counts, releases)
+
+    async def _write_unconfirmed(self) -> None:
+        if self._unconfirmed is not None:
+            await self._store.transact(daily_usage.add, self._unconfirmed)
+            self._unconfirmed = None

@@ -255,6 +255,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
         AtMost(1, per=s.Release),
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE),
     ),
+    s.DailyUsage: (Expires("daily_usage", "after 30 days"),),
     # The history has no parents: it is evidence about deleted keys, accounts and releases too.
     s.DownloadRecord: (Expires("download_history_cleanup", "by default after 90 unused days"),),
     s.DownloadGap: (Expires("download_history_cleanup", "with the records of its day"),),

@@ -144,6 +144,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
     "logs and statistics": (
         s.AuditRecord,
         s.Delivery,
+        s.DailyUsage,
         s.DownloadGap,
         s.DownloadRecord,
         s.DownloadTotal,

@@ -22,6 +22,8 @@ READ_MAX: Final = 64 * 1024
 """Maximum bytes per read from a client."""
 DOWNLOADS_MAX: Final = 64
 """Downloads per message. They fit even with the longest names."""
+HITS_MAX: Final = 128
+"""Counter keys per message, likewise."""
 
 
 class ReaderSettings(msgspec.Struct, tag=True, frozen=True):

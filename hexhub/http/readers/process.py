@@ -191,8 +191,11 @@ class Reader:
         sums = self._tallies.take()
         if sums is None and not number and not self.draining:
             return
-        counts = ReaderCounts(sums or Sums(), self.cache_lookup.hits, len(self._clients), number)
-        self._send(messages.encode(counts))
+        sums, totals = sums or Sums(), (self.cache_lookup.hits, len(self._clients))
+        while len(sums.hits) > messages.HITS_MAX:
+            part = dict(sums.hits.popitem() for _ in range(messages.HITS_MAX))
+            self._send(messages.encode(ReaderCounts(Sums(hits=part), *totals)))
+        self._send(messages.encode(ReaderCounts(sums, *totals, number)))
 
     def _report_downloads(self) -> None:
         events, dropped = self._tallies.take_downloads()

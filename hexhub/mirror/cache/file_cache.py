@@ -102,7 +102,7 @@ class FileCache:
             upstream, index, trust, self.freshness, self.storer, self.signature_failures, clock
         )
         self.answers: Counter[str] = Counter()
-        """Responses by state."""
+        """Responses by state, which the HTTP layer counts, and rejected downloads."""
         self._downloader = Downloader(
             upstream,
             index,
@@ -142,19 +142,18 @@ class FileCache:
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
         copy = await self.find(path, policy, newer_than, patient=patient, listed=listed)
-        self.count_response(copy, policy)
+        self.record_use(copy, policy)
         return copy
 
-    def count_response(self, copy: CacheResult, policy: CachePolicy) -> None:
-        """Count a result of `find` as a response, and as a use of the file."""
-        self.answers[copy.state] += 1
+    def record_use(self, copy: CacheResult, policy: CachePolicy) -> None:
+        """Count a result of `find` as a use of the file."""
         if copy.state != "miss" or policy.fresh is not None:  # the row has the time of a download
             self._index.record_use(copy.row.path, self.now())
 
     async def look_up(
         self, path: str, policy: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
-        """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
+        """Like a patient `get`, for the hub's own purposes: it counts as no use."""
         return await self.find(path, policy, newer_than, patient=True)
 
     async def refresh(
@@ -220,7 +219,7 @@ class FileCache:
         patient: bool,
         listed: ValidatedFile | None = None,
     ) -> CacheResult:
-        """Like `get`, without counting a response."""
+        """Like `get`, without recording a use."""
         row = self._index.get(path)
         if row is None:
             try:

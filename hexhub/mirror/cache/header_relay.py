@@ -44,7 +44,7 @@ class HeaderRelay:
             await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
             copy = await self._renew(copy, policy)
-        cache.count_response(copy, policy)
+        cache.record_use(copy, policy)
         received = cache.freshness.headers.get(copy.row)
         if received is None or not self._expires(received):
             return copy

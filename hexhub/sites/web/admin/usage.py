@@ -10,6 +10,7 @@ from weakref import WeakKeyDictionary
 from cluster import Store
 from cluster.files import used_bytes
 from hexhub.derived import table_scans
+from hexhub.domain.catalog.daily_usage import CACHE, HOSTED
 from hexhub.domain.operations import cached_files
 from hexhub.hub import Hub
 from hexhub.schema import CachedFile, Release
@@ -55,6 +56,11 @@ class Sums:
     def size(self) -> int:
         """Bytes of tarballs published here and of cached files, without documentation published here."""
         return self.releases.size + self.files.size
+
+    @property
+    def by_origin(self) -> dict[str, int]:
+        """The parts of `size`, under their names in the daily totals."""
+        return {HOSTED: self.releases.size, CACHE: self.files.size}
 
 
 def _combine(sums: dict[str, Sum]) -> Sum:
