@@ -166,6 +166,11 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations: {summary: "The {{ $labels.work }} check fails on {{ $labels.member }}: run hexhub doctor"}
+      - alert: HexHubProblem
+        expr: max by (namespace, hub, check, member) (hexhub_findings{job="hexhub",level="bad"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The {{ $labels.check }} check reports a problem: open /admin, or run hexhub doctor"}
       - alert: HexHubCopyOrRollback
         expr: hexhub_node_suspended{job="hexhub"} + hexhub_node_set_aside{job="hexhub"} + hexhub_raft_duplicates{job="hexhub"} + hexhub_raft_conflicts{job="hexhub"} > 0
         for: 1m

@@ -65,7 +65,8 @@ def check_hub_config(found: dict[str, Any] | None) -> Iterator[Finding]:
     """Check that the configuration in HEXHUB_APPLY has been applied."""
     if found is not None:
         fix = f"run `hexhub apply -f {found['path']} --plan` to list pending changes"
-        yield Finding("set-up", found["level"], f"{found['path']}: {found['state']}", fix)
+        prefix = f"{found['path']}: "  # a syntax error already has it
+        yield Finding("set-up", found["level"], prefix + found["state"].removeprefix(prefix), fix)
 
 
 def check_signing_key(key: dict[str, Any]) -> Iterator[Finding]:

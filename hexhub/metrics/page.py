@@ -19,7 +19,6 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.registry import Collector
 
 from hexhub import __version__
-from hexhub.metrics.history import History
 from hexhub.metrics.mirror import MirrorCollector
 from hexhub.metrics.node import NodeCollector
 from hexhub.metrics.request_stats import BOUNDS, TIMES, RequestStats
@@ -146,7 +145,6 @@ class Metrics:
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
         self.tallies = RequestStats()
-        self.history = History()
         self.requests = RequestCounts(self.tallies)
         self.durations = RequestDurations(self.tallies)
         self.registry.register(self.requests)

@@ -20,8 +20,6 @@ from hexhub.sites.operator.maintenance import storage
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 
-STORED = {"/storage/status": storage._status, "/storage/sharing": storage_sharing.report}
-"""These routes first test the storage, which background tasks already do."""
 UNUSED = cast(Any, None)
 """The routes of checks read neither the HTTP request nor the metrics."""
 
@@ -65,8 +63,11 @@ class CheckInputs:
             return await asyncio.gather(*(self._get(route.format_map(row)) for row in rows))
         if verify:
             return await self._get(route)
-        if route in STORED:
-            return msgspec.to_builtins(STORED[route](self._hub))
+        # These two routes first test the storage, which background tasks already do.
+        if route == "/storage/status":
+            return msgspec.to_builtins(storage._status(self._hub))
+        if route == "/storage/sharing":
+            return msgspec.to_builtins(storage_sharing.report(self._hub))
         if route == "/backups" and self._hub.node.replica:
             raise NotFound("a read replica runs no scheduled backups")
         value = await self._get(route)

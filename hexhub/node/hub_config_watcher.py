@@ -71,7 +71,7 @@ class _Watcher:
         file = self._hub.config_file
         # During a rollout, a member's content is replaced until the new file reaches it.
         if file.level == "bad" and file.state != REPLACED:
-            raise HubError(f"{path}: {file.state}")
+            raise HubError(f"HEXHUB_APPLY: {file.state}")
 
 
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:

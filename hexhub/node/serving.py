@@ -34,7 +34,6 @@ from hexhub.hub import Hub
 from hexhub.local import control_socket, nodes
 from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
-from hexhub.metrics.history import sample
 from hexhub.metrics.page import Metrics
 from hexhub.node import background_tasks
 from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
@@ -397,8 +396,7 @@ def _check_port(config: Config) -> None:
 async def _run_until_stopped(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
     loop = asyncio.get_running_loop()
     ends = [loop.create_task(event.wait()) for event in (stop, hub.reopen)]
-    history = frontend.metrics.history.task(partial(sample, frontend.metrics.tallies, hub))
-    tasks = [*background_tasks.configured(hub, frontend.config), *frontend.tasks(), history]
+    tasks = [*background_tasks.configured(hub, frontend.config), *frontend.tasks()]
     frontend.metrics.node.backups = hub.backups
     async with hub.tasks.running(tasks):
         await asyncio.wait(ends, return_when=FIRST_COMPLETED)

@@ -77,8 +77,8 @@ def test_reads_use_stale_permissions_and_writes_are_rejected(three: Members) -> 
         for path in ("/packages/acme/inner", "/", "/search?search=inner"):
             page = browser.get(path)
             assert (page.status, b"temporarily read-only" in page.body) == (200, True)
-        overview = browser.get("/admin")
-        assert (overview.status, b"<strong>No quorum.</strong>" in overview.body) == (200, True)
+        assert browser.get("/admin").status == 200
+        until(lambda: b"for writes: no quorum" in browser.get("/admin").body, "the finding")
         for path in ("/dashboard", "/admin/users", "/orgs/acme/manage", "/dashboard/keys"):
             assert browser.get(path).status == 503, path
         for path in ("/help", "/login", "/public_key", "/robots.txt"):

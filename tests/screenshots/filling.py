@@ -13,7 +13,8 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 
 from hexhub.clock import utc_now
-from hexhub.domain.catalog import downloads
+from hexhub.domain.catalog import daily_usage, downloads
+from hexhub.schema import DailyUsage
 from tests.end_to_end.browser.content import ex_doc
 from tests.hexhub import hubs
 from tests.hexhub.http import certificates
@@ -73,6 +74,28 @@ async def _history(hub: hubs.TestHub) -> None:
     hub.clock.ahead = timedelta()
     for package in PUBLISHED:
         await hub.hub.store.transact(downloads.add, _downloads(package))
+    await hub.hub.counters.flush()
+    for ago in range(daily_usage.DAYS):
+        await hub.hub.store.transact(lambda tx, row: tx.put(row), _usage(ago))
+
+
+def _usage(ago: int) -> DailyUsage:
+    day = (utc_now() - timedelta(days=ago)).date()
+    varying = day.toordinal() * 7 % 5
+    builds = (15 if day.weekday() > 4 else 90 - ago) + 4 * varying
+    return DailyUsage(
+        day=day.isoformat(),
+        totals={
+            daily_usage.CACHE: builds * 41,
+            daily_usage.UPSTREAM: builds * (1 + varying),
+            daily_usage.HOSTED: builds * 7,
+            daily_usage.SAVED_BYTES: builds * 3_400_000,
+            daily_usage.PUBLISHES: builds * varying // 60,
+            "denied": builds // 12 * (varying > 2),
+        },
+        packages={each.name: builds * (9 - at) // 9 for at, each in enumerate(MIRRORED)},
+        storage={daily_usage.CACHE: 330_000 - ago * 6000, daily_usage.HOSTED: 250_000 - ago * 1000},
+    )
 
 
 def _downloads(package: Example) -> dict[tuple[str, str, str, str], int]:
@@ -171,6 +194,10 @@ def _start(folder: Path, source: str, proxy: int) -> RunningNode:
             "HEXHUB_URL": f"https://{HOST}",
             "BEHIND_PROXY": "127.0.0.1",
             "HEXHUB_BACKUP_DIR": str(folder / "backups"),
+            "HEXHUB_BACKUP_PASSPHRASE": PASSWORD,
+            # The machine's own CA certificates could cause a finding.
+            "SSL_CERT_FILE": str(folder / f"{HEXPM}.pem"),
+            "SSL_CERT_DIR": str(folder),
             "HEXHUB_README_PICTURES": "false",
             "UPSTREAM_ENABLED": "true",
             "HTTPS_PROXY": f"http://127.0.0.1:{proxy}",
@@ -223,6 +250,7 @@ def _use(node: RunningNode, chat: str, folder: Path) -> None:
     response = node.publish(waits.tarball("1.3.0"), tomas, "acme")
     assert response.status in (200, 201, 202), response.body
     for words in (
+        "user admin tomas",
         "rules cooldown 7d",
         "rules advisory high",
         "rules deny left_pad",
@@ -234,3 +262,4 @@ def _use(node: RunningNode, chat: str, folder: Path) -> None:
         f"hook add {chat} --event release.*",
     ):
         node.command(*words.split())
+    node.operator("GET", "/findings?renew=true")

@@ -1,9 +1,12 @@
 """Member health in a cluster with a member that sends no report."""
 
+import json
+
 from tests.hexhub.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support.issuer import issuing_beside as on_thread
 from tests.support.members import start
+from tests.support.node import ROOT
 from tests.support.packages import tarball
 from tests.support.polling import until
 from tests.upgrade import releases
@@ -45,3 +48,42 @@ def test_a_broken_leaders_email_moves_to_an_upgraded_voter(tmp_path, release):
             assert [node.request("GET", "/health/ready").status for node in members] == [200] * 3
         finally:
             members.stop()
+
+
+def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_path):
+    def doctor(node):
+        output = node.try_command("doctor", "--json")
+        value = json.loads(output.stdout)
+        found = {(each["about"], each["level"]) for each in value["findings"]}
+        # The first comparison of the tables can occur between two runs.
+        return output.code, found - {("tables", "note")}, value.get("other_members", [])
+
+    (tmp_path / "hub.yaml").write_text("rulez: []")
+    members = start(
+        tmp_path,
+        2,
+        root=releases.check_out(releases.V0_7_0),
+        HEXHUB_APPLY=str(tmp_path / "hub.yaml"),
+        CLUSTER_EXPECT="2",
+        HEXHUB_README_PICTURES="false",
+    )
+    try:
+        members.wait_until_healthy()
+        old, new = members
+        upgrade(new, members)
+        until(lambda: all(n.request("GET", "/health").status == 200 for n in members), "readiness")
+        code, found, _ = doctor(old)
+        assert (code, ("set-up", "bad") in found) == (1, True)
+        old.root = ROOT  # only the CLI
+        code, current, _ = doctor(old)
+        assert code == 1
+        assert {about for about, _ in current ^ found} <= {"upgrade"}
+        _, own, (finding,) = doctor(new)
+        assert {about for about, level in own if level == "bad"} == {
+            "set-up",
+            "task hub_config_file",
+        }
+        assert finding["members"] == ["hub1"]
+        assert finding["message"] == "not checked: it has sent no results (version 0.7.0)"
+    finally:
+        members.stop()

@@ -45,7 +45,7 @@ def count_response(call: Call, response: StreamResponse) -> CounterKey:
         return key if call.request.method == "GET" else ()
     repository = call.path.get("repository", PUBLIC).removeprefix("hexpm:")
     if (mirror := hub.upstreams.mirror(repository)) is not None:
-        mirror.mirrored.answers[state] += 1
+        mirror.cache.answers[state] += 1
     download: CounterKey = ()
     if call.mirrored_package and response.status in (200, 304):
         package = call.mirrored_package if repository == PUBLIC else ""

@@ -34,13 +34,13 @@ def test_changed_settings_apply_to_all_users_immediately(mara_page: Page, window
 
 def test_overview_statistics_update_live(mara_page: Page) -> None:
     mara_page.goto("/admin")
-    moving = ("requests", "rate", "stored", "disk", "upstream", "light:cluster")
+    moving = ("requests", "errors", "stored", "disk", "upstream", "findings")
     mara_page.evaluate(
         "for (const each of document.querySelectorAll('[data-number]')) each.textContent = 'old'"
     )
     for name in moving:
         expect(mara_page.locator(f"[data-number='{name}']")).not_to_have_text("old")
-    expect(mara_page.locator("[data-number='light:cluster']")).to_have_class("badge good")
+    expect(mara_page.locator("[data-number='findings']")).to_contain_text("problem")
 
 
 def test_background_job_result_appears_automatically(mara_page: Page) -> None:

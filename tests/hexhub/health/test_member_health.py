@@ -8,16 +8,18 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 
 from hexhub.backup.folder import MARKERS
-from hexhub.health.reports import BACKUP, SSO, STORAGE
-from hexhub.health.verdict import Failure, Verdict
-from hexhub.node import health_probes
+from hexhub.config import load
+from hexhub.health.reports import BACKUP, EMAIL, SSO, STORAGE, CredentialRejected
+from hexhub.health.verdict import REJECTED_PAUSE_S, Failure, Verdict
+from hexhub.node import health_probes, reloading
 from hexhub.node.health_monitor import HealthMonitor
 from hexhub.storage.fence import FENCE
 from tests.hexhub import hubs
 from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.packages import package
 from tests.hexhub.storage.conftest import cluster as cluster
-from tests.support import hex_upstream
-from tests.support.polling import eventually
+from tests.support import hex_upstream, provider as providers
+from tests.support.polling import PATIENCE_S, eventually
 
 
 @asynccontextmanager
@@ -110,3 +112,65 @@ async def test_a_replica_without_its_storage_still_serves_its_pool(cluster):
         )
         health.verdict = Verdict((failure,))
         assert (await member.health("read")).status == status
+
+
+@pytest.mark.release
+async def test_each_member_tries_a_wrong_smtp_password_once(cluster):
+    async with mail_server(password="right") as mailbox:
+        url = f"smtp://hub:wrong@127.0.0.1:{mailbox.port}"
+        members = await cluster.form(*[{"smtp_url": url}] * 3)
+        async with monitoring(members):
+            first = members[0].hub
+            await first.checks.renew(PATIENCE_S)
+            await eventually(lambda: len(first.health.verdict.failures) == 3)
+            (finding,) = (each for each in first.findings.current() if each.check == "mail")
+            assert (finding.level, finding.members) == ("bad", ("hub1", "hub2", "hub3"))
+            first.sender.configure(url.replace("wrong", "right"), None)
+            first.health.retry_rejected()
+            await eventually(lambda: first.health.verdict.avoided(EMAIL) == {"hub2", "hub3"})
+        assert mailbox.logins.count(False) == 3
+
+
+async def test_a_rejected_login_is_retried_after_a_pause_or_reload_and_cleared_by_email(tmp_path):
+    async with mail_server(password="right") as mailbox:
+        url = f"smtp://hub:wrong@127.0.0.1:{mailbox.port}"
+        async with (
+            hubs.running(tmp_path, smtp_url=url) as hub,
+            hub.hub.tasks.running([HealthMonitor(hub.hub).task()]),
+        ):
+            health = hub.hub.health
+
+            async def assert_logins(count):
+                await eventually(lambda: health.results[EMAIL].failed_at == hub.clock.monotonic())
+                await hub.advance(REJECTED_PAUSE_S - 1)
+                assert (len(mailbox.logins), health.verdict.probes) == (count, set())
+
+            hub.clock.stop()
+            await hub.run_until_idle()
+            health.request_check()
+            await assert_logins(1)
+            await hub.advance(1)
+            await assert_logins(2)
+            reloading.apply(load({"SMTP_URL": url}, checkout=tmp_path), hub.hub)
+            await assert_logins(3)
+            mailbox.password = "wrong"
+            await (await hub.user("mara")).publish(package("acorn"))
+            assert await hub.hub.sender.send_due()
+            assert not health.is_failing(EMAIL)
+
+
+async def test_the_sso_probe_needs_the_secret_but_not_the_refresh_grant(tmp_path):
+    async with (
+        providers.providing() as provider,
+        hubs.running(tmp_path, **providers.settings(provider)) as hub,
+    ):
+        health, probe = hub.hub.health, health_probes.configured(hub.hub)[SSO]
+        assert (await probe(), "refresh" in provider.asked) == ("", False)
+        provider.secret = "another"
+        with pytest.raises(CredentialRejected):
+            await probe()
+        health.track([SSO])
+        health.record(SSO, "rejected", hub.clock.monotonic(), is_rejected=True)
+        provider.secret, provider.tokens, provider.now = providers.SECRET, ["valid"], hub.hub.now
+        await hub.hub.auth.sso.refresh("valid")
+        assert not health.is_failing(SSO)

@@ -12,7 +12,7 @@ from email.message import EmailMessage
 from email.policy import SMTP as SMTP_POLICY
 from typing import Any
 
-from aiosmtpd.smtp import SMTP
+from aiosmtpd.smtp import SMTP, AuthResult
 
 
 @dataclass
@@ -26,12 +26,19 @@ class Mailbox:
     disconnect_at: str | None = None
     """A recipient for which the server closes the connection."""
     port: int = 0
+    password: str = ""
+    logins: list[bool] = field(default_factory=list)
+    """Whether each login had the right password."""
     secured: list[bool] = field(default_factory=list)
     """Whether each mail came over TLS."""
     senders: list[str] = field(default_factory=list)
     goodbyes: list[str] = field(default_factory=list)
     """What those who said QUIT had called themselves."""
     taken: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def authenticate(self, server: Any, session: Any, envelope: Any, method: str, data: Any) -> Any:
+        self.logins.append(data.password.decode() == self.password)
+        return AuthResult(success=self.logins[-1], handled=False)
 
     async def handle_RCPT(
         self, server: Any, session: Any, envelope: Any, address: str, options: list[str]
@@ -65,12 +72,21 @@ class Mailbox:
 
 
 @asynccontextmanager
-async def mail_server(tls: ssl.SSLContext | None = None) -> AsyncIterator[Mailbox]:
+async def mail_server(
+    tls: ssl.SSLContext | None = None, *, password: str = ""
+) -> AsyncIterator[Mailbox]:
     """A server that runs inside the block; with `tls` it offers STARTTLS."""
-    mailbox = Mailbox()
+    mailbox = Mailbox(password=password)
+    login = {
+        "authenticator": mailbox.authenticate,
+        "auth_require_tls": False,
+        "auth_exclude_mechanism": ["LOGIN"],
+    }
     loop = asyncio.get_running_loop()
     server = await loop.create_server(
-        lambda: SMTP(mailbox, loop=loop, tls_context=tls), "127.0.0.1", 0
+        lambda: SMTP(mailbox, loop=loop, tls_context=tls, **(login if password else {})),
+        "127.0.0.1",
+        0,
     )
     mailbox.port = server.sockets[0].getsockname()[1]
     try:

@@ -115,8 +115,9 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
         monkeypatch.setattr(hub.hub.storage, "open", open_later)
         count(signing, "sign")
         count(hub.hub.mirror.trust, "read")
+        count(hub.hub.mirror.cache, "record_use")
         requests = asyncio.gather(*(hub.nobody.get(path) for _ in range(20)))
-        await eventually(lambda: hub.hub.mirror.cache.answers.total() == 20)
+        await eventually(lambda: calls["record_use"] == 20)
         release.set()
         assert {response.status for response in await requests} == {200}
         assert (calls["open"], calls["sign"]) == (1, 1)

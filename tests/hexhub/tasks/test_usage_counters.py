@@ -45,7 +45,7 @@ async def test_downloads_of_a_day_are_summed_in_one_row(hub: TestHub, release: R
     await counters.flush()
     await counters.flush()
     assert _counted(hub) == 1006
-    assert hub.hub.store.applied == before + 2
+    assert hub.hub.store.applied == before + 3  # one per flush and day
     with hub.hub.store.view() as view:
         assert view.count(Downloads, PUBLIC, "acorn") == 2
 

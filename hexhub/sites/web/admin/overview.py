@@ -1,8 +1,9 @@
-"""The administration overview: node and cluster status with live metrics."""
+"""The administration overview: the findings, 30 days of use, and live figures of the node."""
 
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator
 from typing import TypeAlias
 
@@ -10,35 +11,36 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import Member
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import users
 from hexhub.domain.operations import jobs
 from hexhub.domain.rules import upstream_names
+from hexhub.findings import backups
+from hexhub.findings.finding import Finding, by_severity
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.metrics.history import History, Sample, rates_between, sample
 from hexhub.metrics.page import Metrics
-from hexhub.mirror.operations import trust_report
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.web.admin import (
     first_day,
     pipeline,
     quotas,
-    sparklines,
-    status_indicators,
     upstream,
     usage,
+    usage_charts,
 )
-from hexhub.sites.web.common.formatting import ago, short, size
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.formatting import ago, pluralize, short, size
 from hexhub.storage.backends import cache_usage
-from hexhub.tasks import missing_administrators
 
 TICKS = 5
 """Streams are short so that the browser reconnects and its session is validated again."""
 
-SAMPLE_AGE_MIN_S = 5.0
+CHECKS_WAIT_S = 10.0
+FINDINGS_SHOWN = 50
 
 Value: TypeAlias = "str | tuple[str, str]"
 """Display text, optionally paired with the CSS class of its badge."""
@@ -49,7 +51,7 @@ routes = Routes(pipeline.administration)
 
 @routes.get("", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
-    """Show status indicators, warnings, totals and cluster members."""
+    """Show the stored findings, totals, charts and cluster members."""
     hub, metrics, sums = call.hub, call.metrics, await usage.sums(call.hub)
     with hub.store.view() as view:
         counts = {
@@ -61,66 +63,79 @@ async def show(call: Call) -> StreamResponse:
         alone = len(users.administrators(view)) == 1
         working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
         clashes = len(upstream_names.list_conflicts(view))
+    results = hub.findings.current(hide_names=call.unconfirmed)
+    findings = by_severity(results)
     return pipeline.page(
         "overview.html",
+        findings=findings[:FINDINGS_SHOWN],
+        more_findings=len(findings[FINDINGS_SHOWN:]),
+        summary=_summarize(findings),
+        checked=hub.findings.period(),
+        can_check=not call.unconfirmed,
+        backup=next((r for r in results if (r.about, r.level) == (backups.ABOUT, "ok")), None),
+        usage=await table_scans.read_in_thread(
+            hub.store, usage_charts.build, call.now.date(), sums.by_origin
+        ),
         counts=counts,
         alone=alone,
         first_day=first_day.remaining_steps(call),
         accepts_public_packages=quotas.accepts_public_packages(call),
         working=len(working),
         clashes=clashes,
-        unattended=await missing_administrators.find(hub.store),
         removed=hub.mirror.cached.removed_count if hub.mirror else 0,
         cluster=cluster_members.state(
             hub.node, hub.state.current, hub.storage.behind, insider=True
         ),
-        numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub))
-        | await _missing_objects(hub),
-        width=sparklines.WIDTH,
-        height=sparklines.HEIGHT,
+        numbers=format_live_metrics(hub, sums, metrics) | await _missing_objects(hub),
         upstream=upstream.state(hub),
-        trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
-        damaged=hub.storage.damaged,
     )
+
+
+@routes.post("/checks", allow=pipeline.READ_ACCESS)
+async def run_checks(call: Call) -> StreamResponse:
+    """Run the checks again on all members. They change nothing, so any session will do."""
+    await call.hub.checks.renew(CHECKS_WAIT_S)
+    if call.hub.checks.is_renewing:
+        return pages.redirect("/admin", message="Checks started. Reload this page in a minute.")
+    return pages.redirect("/admin", message="Checks completed.")
 
 
 @routes.get("/live", allow=pipeline.READ_ACCESS)
 async def live(call: Call) -> StreamResponse:
-    """Stream the live metrics as server-sent events."""
+    """Stream the live metrics as server-sent events. `shown` is the summary of the page's list."""
 
     async def ticks() -> AsyncIterator[bytes]:
         yield b"retry: 1000\n\n"
-        hub, metrics = call.hub, call.metrics
-        before = sample(metrics.tallies, hub)
+        hub = call.hub
         for _ in range(TICKS):
             await asyncio.sleep(hub.timings.live_metrics_interval_s)
-            now = sample(metrics.tallies, hub)
-            found = format_live_metrics(hub, usage.cached_sums(hub), metrics.history, before, now)
-            body = msgspec.json.encode(found | await _missing_objects(hub))
-            before = now
-            yield b"data: " + body + b"\n\n"
+            found = format_live_metrics(hub, usage.cached_sums(hub), call.metrics)
+            found["findings"] = summary = _summarize(hub.findings.current())
+            is_shown = summary[0] == call.query.get("shown")
+            found["reload"] = "" if is_shown else "Reload this page for the current list."
+            yield b"data: " + msgspec.json.encode(found | await _missing_objects(hub)) + b"\n\n"
 
     return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
 
 
-def _recent_samples(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
-    """Return a sample from a few seconds ago and a current one."""
-    now = sample(metrics.tallies, hub)
-    older = [each for each in metrics.history.samples if now.at - each.at > SAMPLE_AGE_MIN_S]
-    return (older[-1] if older else Sample(now.at)), now
+def _summarize(findings: list[Finding]) -> tuple[str, str]:
+    counts = Counter(each.severity for each in findings)
+    if counts["bad"]:
+        return pluralize(counts["bad"], "problem"), "badge bad"
+    if counts["unchecked"]:
+        return "Not fully checked", "badge warn"
+    return "No problems", "badge good"
 
 
-def format_live_metrics(
-    hub: Hub, sums: usage.Sums, history: History, before: Sample, now: Sample
-) -> dict[str, Value]:
-    """Format the live metrics. Rate and latency are computed between the two samples."""
-    status, lately = hub.node.status(), rates_between(before, now)
-    elapsed, latency = now.at - before.at, lately.latency_ms
+def format_live_metrics(hub: Hub, sums: usage.Sums, metrics: Metrics) -> dict[str, Value]:
+    """Format this node's current figures, and its counts since startup."""
+    status = hub.node.status()
+    counts = [
+        (key[2], int(sum(times[:-1]))) for key, times in metrics.tallies.sums.requests.items()
+    ]
     found: dict[str, Value] = {
-        "requests": short(int(now.requests)),
-        "rate": f"{lately.rate:.1f}" if elapsed > 0.5 else "–",
-        "errors": short(int(now.errors)),
-        "latency": f"{latency:.1f} ms" if latency is not None else "–",
+        "requests": short(sum(count for _, count in counts)),
+        "errors": short(sum(count for code, count in counts if code >= 500)),
         "applied": f"{status.applied:,}",
         "role": status.role,
         "disk": size(status.disk_free),
@@ -132,12 +147,7 @@ def format_live_metrics(
         found["copies"] = f"{cache.hits / reads:.0%}" if reads else "–"
     for member in status.members:
         found |= _member(member)
-    return (
-        found
-        | _mirror(hub)
-        | status_indicators.collect_indicators(hub)
-        | sparklines.points(history, now)
-    )
+    return found | _mirror(hub)
 
 
 def _member(member: Member) -> dict[str, Value]:
@@ -163,7 +173,7 @@ def _mirror(hub: Hub) -> dict[str, Value]:
     if state is None or hub.mirror is None:
         return {}
     answers = hub.mirror.cache.answers
-    mirror_requests = sum(answers.values())
+    mirror_requests = answers.total() - answers["refused"]  # those are responses of the upstream
     hits = mirror_requests - answers.get("miss", 0)
     last = state["last_answer"]
     return {

@@ -71,7 +71,7 @@ SECTIONS = (
 """The navigation menu, as (group, ((path, label), ...))."""
 
 HELP_TOPICS = {
-    "/admin": "operations/README",
+    "/admin": "monitoring/overview",
     "/admin/jobs": "operations/background-tasks",
     "/admin/users": "accounts",
     "/admin/organizations": "organizations",

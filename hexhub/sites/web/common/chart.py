@@ -1,8 +1,8 @@
-"""SVG bar charts with text alternatives: weekly downloads and daily findings."""
+"""SVG bar charts with text alternatives: weekly downloads, daily findings and daily use."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import date, timedelta
 
 from markupsafe import Markup
@@ -15,6 +15,8 @@ WIDE = 960
 """The width of a full-page chart."""
 DAYS_MIN = 30
 """Shorter histories are padded on the left so that their bars are not misleadingly wide."""
+PLOT_HEIGHT = 120
+"""In pixels. A chart with axes has relative widths, so its text does not shrink on a phone."""
 
 
 def weekly(recent: Sequence[int], today: date) -> Markup | None:
@@ -42,6 +44,55 @@ def findings(days: Sequence[DayFindings]) -> Markup | None:
     ]
     label = f"Releases with findings by day; latest: {bars[-1][1]}"
     return _bars([(0, "")] * (DAYS_MIN - len(bars)) + bars, label, width=WIDE)
+
+
+def daily(
+    days: Mapping[date, Mapping[str, int] | None],
+    label: str,
+    format_tick: Callable[[int], str],
+    format_value: Callable[[int], str],
+) -> Markup:
+    """Chart stacked daily values with axes. A day without data is shaded, unlike a zero."""
+    top = 2 * _round_up(max(sum((each or {}).values()) for each in days.values()) / 2)
+    step = 100 / len(days)
+    parts = [
+        Markup(
+            '<line class="base" x1="0" x2="100%" y1="{0}" y2="{0}"/>'
+            '<text x="-8" y="{0}" dy="4" text-anchor="end">{1}</text>'
+        ).format(PLOT_HEIGHT * (1 - tick / top) + 0.5, format_tick(tick))
+        for tick in (0, top // 2, top)
+    ]
+    for at, (day, values) in enumerate(days.items()):
+        name = f"{day:%b} {day.day}"
+        if values is None:
+            parts.append(_column("none", at * step, step, 0, PLOT_HEIGHT, f"{name}: no data"))
+        y = float(PLOT_HEIGHT)
+        for number, (series, value) in enumerate((values or {}).items()):
+            if value:
+                height = max(1.0, PLOT_HEIGHT * value / top)
+                y -= height
+                title = f"{name}, {series}: {format_value(value)}"
+                parts.append(
+                    _column(f"series-{number}", (at + 0.12) * step, step * 0.76, y, height, title)
+                )
+        if (len(days) - 1 - at) % 7 == 0:
+            text = Markup('<text x="{:.2f}%" y="{}" text-anchor="middle">{}</text>')
+            parts.append(text.format((at + 0.5) * step, PLOT_HEIGHT + 18, name))
+    chart = Markup('<svg class="daily" height="{}" role="img" aria-label="{}">{}</svg>')
+    return chart.format(PLOT_HEIGHT + 24, label, Markup("").join(parts))
+
+
+def _round_up(value: float) -> int:
+    """Return the next whole number that makes a readable tick."""
+    unit: int = 10 ** (len(str(int(value))) - 1)
+    ticks = (unit * tenths // 10 for tenths in (10, 15, 20, 25, 30, 40, 50, 60, 80, 100))
+    return next(each for each in ticks if each >= value)
+
+
+def _column(kind: str, x: float, width: float, y: float, height: float, title: str) -> Markup:
+    return Markup(
+        '<rect class="{}" x="{:.2f}%" width="{:.2f}%" y="{:.1f}" height="{:.1f}"><title>{}</title></rect>'
+    ).format(kind, x, width, y, height, title)
 
 
 def _bars(bars: Sequence[tuple[int, str]], label: str, *, width: int = WIDTH) -> Markup:

@@ -220,7 +220,7 @@ if (recent) {
 }
 
 // Live updates: data-live is the event stream URL. Inside it, data-number takes text or [text, class],
-// data-line takes polyline points and data-share a progress fraction. The page reloads when a job ends.
+// and data-share a progress fraction. The page reloads when a job ends.
 for (const live of document.querySelectorAll("[data-live]")) {
   const stream = new EventSource(live.dataset.live);
   stream.addEventListener("message", (event) => {
@@ -231,9 +231,6 @@ for (const live of document.querySelectorAll("[data-live]")) {
       const [text, kind] = Array.isArray(value) ? value : [value, ""];
       element.textContent = text;
       if (kind) element.className = kind;
-    }
-    for (const line of live.querySelectorAll("[data-line]")) {
-      line.setAttribute("points", values[line.dataset.line] ?? "");
     }
     for (const bar of live.querySelectorAll("[data-share]")) {
       const share = values[bar.dataset.share];

@@ -370,6 +370,9 @@ topics:
     log format, JSON logs, access log, request ID, OpenTelemetry, tracing, scrape, ship logs, Loki,
     Elasticsearch, syslog, Sentry, log file, log rotation, status endpoint, statistics,
     what to monitor
+  monitoring/overview: >-
+    admin overview, doctor findings, unchecked member, run checks, usage charts, graphs, hit rate,
+    traffic saved, storage growth, popular packages
   offboarding: >-
     departing user, user leaves, left, remove access, revoke access, deprovision, access review,
     remove user, revoke all keys, employee

@@ -116,13 +116,12 @@ async def test_every_admin_page_loads_without_an_upstream(root: Browser) -> None
 
 async def test_the_overview_streams_live_statistics(root: Browser) -> None:
     overview = await root.get("/admin")
-    assert 'data-live="/admin/live"' in overview.text
+    assert 'data-live="/admin/live?' in overview.text
     stream = (await root.get("/admin/live")).text
     values = [json.loads(line) for line in re.findall(r"^data: (.*)$", stream, re.M)]
-    moving = {"requests", "rate", "errors", "latency", "applied", "stored", "disk"}
+    moving = {"requests", "errors", "applied", "stored", "disk"}
     moving |= {"hex_hub1:objects"}
-    moving |= {"light:cluster", "light:backup", "light:upstream", "light:tasks"}
-    moving |= {"rate:line", "errors:line", "latency:line", "hits:line"}
+    moving |= {"findings", "reload"}
     assert moving | {"hex_hub1:state", "hex_hub1:lag", "hex_hub1:role"} == values[0].keys() - {
         "hex_hub1:applied",
         "role",
