@@ -67,8 +67,6 @@ class Call:
     """The release that cache hits of this response add to the download history."""
     mirrored_package: str | None = None
     """The package whose upstream tarball the response has, for the daily totals."""
-    refusal: str | None = None
-    """Why a repository did not serve a file: denied, removed, withheld, absent or unavailable."""
     rate_limited: bool = False
     """Whether the route counts against rate limits."""
     _ip: str | None = None

@@ -40,6 +40,7 @@ from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.package_refresher import PackageRefresher
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.signature_retries import SignatureRetries
+from hexhub.mirror.registry.transparent_use import TransparentUse
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.offline import OfflineRegistry
 from hexhub.mirror.releases.release_status import ReleaseStatuses
@@ -54,7 +55,6 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
-from hexhub.mirror.transparent_use import TransparentUse
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced

@@ -65,7 +65,7 @@ class CheckInputs:
             return await self._get(route)
         # These two routes first test the storage, which background tasks already do.
         if route == "/storage/status":
-            return msgspec.to_builtins(storage._status(self._hub))
+            return msgspec.to_builtins(await storage._status(self._hub))
         if route == "/storage/sharing":
             return msgspec.to_builtins(storage_sharing.report(self._hub))
         if route == "/backups" and self._hub.node.replica:

@@ -67,6 +67,7 @@ async def check_storage(site: Site) -> None:
     lines = await site.operator("POST", "/storage/verify", {"deep": True}, writes=False)
     assert not json.loads(lines.splitlines()[-1]).get("message")
     await site.form("/admin/storage/test", writes=False)
+    await site.form("/admin/checks", writes=False)
     await site.form("/admin/storage/count")
     await site.finish_jobs()
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import click
 
-from hexhub.cli.diagnostics.checks_sso import GAPS
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.findings.sso import GAPS
 from hexhub.formats.text.control_characters import for_terminal
 
 PRUNE_TIMEOUT_S = 600.0

@@ -398,7 +398,8 @@ def restore(
     local storage can be restored to S3.
     The restored hub neither deletes from the original's storage nor writes to its backup
     destination until you run `hexhub takeover`.
-    Exit code 10: the hub was restored from a directory or bucket without the listed objects.
+    Exit code 10: the hub was restored without the listed objects, from a directory, a bucket, or a
+    file with a corrupt object.
     """
     inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
     job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)

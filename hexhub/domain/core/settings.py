@@ -16,7 +16,7 @@ UNATTENDED = "unattended"
 FORMER_UPSTREAMS = "former_upstreams"
 """The lowercase names of removed upstreams, separated by spaces."""
 TRANSPARENT_USE = "transparent_use"
-"""The last day on which mix fetched each upstream's own registry (mirror/transparent_use.py)."""
+"""The last day on which mix fetched each upstream's own registry."""
 
 
 def get(view: View, name: str) -> bytes | None:

@@ -6,11 +6,11 @@ from datetime import timedelta
 import pytest
 
 from hexhub.backup.incremental.bucket import connect
-from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.domain.operations import backups
 from hexhub.schema import Release
 from hexhub.storage import s3_client
 from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import publish
 

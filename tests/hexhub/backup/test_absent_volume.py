@@ -4,9 +4,9 @@ import os
 
 import pytest
 
-from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.local.backup_volume import RECORD, BackupVolume
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.storage.maintenance import publish
 
 

@@ -9,11 +9,11 @@ import pytest
 
 from hexhub.backup import catalog
 from hexhub.backup.folder import BackupFolder
-from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.domain.operations import backups
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.packages import package
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.conftest import s3_server as s3_server

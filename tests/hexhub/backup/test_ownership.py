@@ -15,8 +15,6 @@ import pytest
 from cluster import NoLeader
 from hexhub.backup import Header, read
 from hexhub.backup.folder import BackupFolder
-from hexhub.cli.diagnostics.checks_backups import check_backups
-from hexhub.cli.diagnostics.checks_storage import check_storage
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage import ledger
@@ -25,6 +23,7 @@ from hexhub.storage.ownership import EMPTY_PREDECESSOR
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.cli.route_checks import check_backups, check_storage
 from tests.hexhub.storage.maintenance import (
     backdate,
     cache_file,

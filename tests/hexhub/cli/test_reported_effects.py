@@ -16,13 +16,13 @@ from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
 from hexhub.mirror.cache import cache_index
-from hexhub.mirror.transparent_use import TransparentUse
+from hexhub.mirror.registry.transparent_use import TransparentUse
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
-from tests.hexhub.hubs import AGENT
 from tests.hexhub.cli.route_checks import check_rules
+from tests.hexhub.hubs import AGENT
 from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.support.advisories import record

@@ -12,6 +12,7 @@ READ = (
     "GET /downloads",
     "GET /cluster/clocks",
     "GET /cluster/safety",
+    "GET /findings",
     "GET /grants/review",
     "GET /health/{check}",
     "GET /hooks",

@@ -740,6 +740,7 @@ OPERATOR = by_name("operator")
 ADMINISTRATION = {
     "GET ": expect(OPERATOR),
     "GET /live": expect(OPERATOR),
+    "POST /checks": expect(OPERATOR),
     "GET /repositories": expect(OPERATOR),
     "POST /repositories/quota": expect(OPERATOR, fields={"repository": "acme"}),
     "GET /packages": expect(OPERATOR),

@@ -8,9 +8,9 @@ import time
 import pytest
 
 from hexhub import config
-from hexhub.cli.diagnostics.checks_storage import check_storage
 from hexhub.node import background_tasks
 from hexhub.schema import CachedFile
+from tests.hexhub.cli.route_checks import check_storage
 from tests.hexhub.packages import package
 
 

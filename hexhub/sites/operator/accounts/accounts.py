@@ -312,18 +312,20 @@ async def change_permissions(
 @Spec(returns="[{organization: str, name: str, allow_again=restore_command: str}]", paginated=True)
 async def narrowed_keys(call: Call) -> StreamResponse:
     """List organization keys that lost administrative access in an upgrade."""
-    with call.hub.store.view() as view:
-        return list_response(
-            call,
-            [
-                {
-                    "organization": key.owner.partition(":")[2],
-                    "name": key.name,
-                    "allow_again": organization_keys.grant_command(key),
-                }
-                for key in organization_keys.narrowed_keys(view, call.now)
-            ],
-        )
+    found = await table_scans.read_in_thread(
+        call.hub.store, organization_keys.narrowed_keys, call.now
+    )
+    return list_response(
+        call,
+        [
+            {
+                "organization": key.owner.partition(":")[2],
+                "name": key.name,
+                "allow_again": organization_keys.grant_command(key),
+            }
+            for key in found
+        ],
+    )
 
 
 @routes.post("/orgs", allow=WRITE)

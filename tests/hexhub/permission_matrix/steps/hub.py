@@ -218,6 +218,7 @@ async def maintain(probe):
         "backups/verify",
         "backups/download",
         "backups/new",
+        "checks",
         "storage/test",
         "storage/count",
     ):
