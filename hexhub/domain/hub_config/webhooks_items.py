@@ -120,7 +120,7 @@ def _resolve(before: Hook | None, name: Name, value: Any, box: SecretCipher, now
         secret_from=secret_from,
         secrets=row.secrets or (box.seal(box.make()),),
         format=value.get("format") or _default_format(row),
-        events=tuple(dict.fromkeys(value.get("events", ("*",)))),
+        events=tuple(dict.fromkeys(value.get("events") or ("*",))),
         off=off,
     )
 

@@ -235,7 +235,7 @@ async def test_a_manual_role_cancels_the_users_invitation(via):
     assert (await via.mara.get(invitations)).value == []
 
 
-async def test_an_empty_event_list_is_refused_in_a_file(via):
+async def test_an_empty_event_list_remains_valid_in_a_file(via):
     text = b"hooks: {ci: {url: 'https://ci.example.org', events: []}}"
     response = await via.admin.put("/api/admin/configuration?plan=true", data=text)
-    assert "events" in response.errors["hook ci"]
+    assert response.status == 200
