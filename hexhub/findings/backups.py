@@ -34,7 +34,7 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
         )
     latest = status["latest_result"] or {}
     if problem := status["problem"] or latest.get("error"):
-        yield Finding(ABOUT, "bad", problem, RUN)
+        yield Finding(ABOUT, "bad", problem, status.get("command") or RUN)
         return
     if warning := latest.get("warning"):
         yield Finding(

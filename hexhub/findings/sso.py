@@ -9,7 +9,12 @@ from hexhub.findings.finding import Finding
 from hexhub.findings.upgrade import ACTIONS
 
 NAMES_SHOWN = 10
+FAILING = ("deprovisioned_administrators", "earlier_issuers")
 GAPS = {
+    "deprovisioned_administrators": (
+        "Administrators who left the directory, but remain active",
+        "appoint another hub administrator, and run `hexhub user suspend NAME`",
+    ),
     "unchecked_users": (
         "Users who cannot be re-checked",
         "ask them to sign in with SSO again; if that stores no refresh token, "
@@ -47,7 +52,7 @@ def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
     for key, (title, advice) in GAPS.items():
         if status.get(key):  # a node before 0.5.0 reports fewer
             fix = f"{advice}; for details run `hexhub sso status`"
-            level = "bad" if key == "earlier_issuers" else "note"
+            level = "bad" if key in FAILING else "note"
             action = key if key in ACTIONS else ""
             yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
 

@@ -8,9 +8,12 @@ from typing import Any
 from hexhub.findings.finding import Finding
 from hexhub.storage.ownership import DETACHED_ADVICE, RESTORE_ADVICE, describe_empty_hub
 
-CLAIM = "if no other cluster uses this storage, run `hexhub storage claim`"
+CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
 SHARE = "see docs/operations/storage.md#shared-storage-in-a-cluster"
+FREE = (
+    "set HEXHUB_MIRROR_QUOTA and run `hexhub storage sweep --older-than 1`, or enlarge the volume"
+)
 REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage sweep`"
 
 
@@ -42,11 +45,17 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
     elif status.get("diverged"):
         yield Finding(about, "bad", f"disabled: {status['problem']}", TAKEOVER)
     elif status["problem"]:
-        yield Finding(about, "note", f"disabled: {status['problem']}", CLAIM)
+        command = status.get("command", "hexhub storage claim")  # for a node before 0.8.0
+        fix = command if status.get("state") == "unusable" else CLAIM.format(command)
+        yield Finding(about, "note", f"disabled: {status['problem']}", fix)
     elif status["halted"]:
         yield Finding(about, "bad", f"halted: {status['halted']}", REVIEW)
     else:
         yield Finding(about, "ok", "enabled; no other cluster uses this storage")
+    if status.get("caching_paused"):
+        yield Finding(
+            "storage", "note", "caching is paused to leave disk space for publishing", FREE
+        )
     if status["damaged"] and not status.get("detached"):  # which explains the missing objects
         counts = f"{status['missing']} missing, {status['damaged'] - status['missing']} corrupt"
         yield Finding("objects", "bad", counts, "hexhub storage verify --repair")

@@ -336,7 +336,7 @@ async def open_hub(
         )
         hub.sender.watch = partial(health.watch, EMAIL)
         hub.sender.on_login = partial(health.record_login, EMAIL)
-        provider._endpoints.on_login = partial(health.record_login, SSO)
+        provider.endpoints.on_login = partial(health.record_login, SSO)
         follow_cluster(config, hub)
         state.fences.append(ownership.rule.fence)
         if hub.backups is not None:

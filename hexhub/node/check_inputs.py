@@ -14,7 +14,7 @@ from hexhub.errors import NotFound
 from hexhub.findings.catalog import CLUSTER, VENDOR_TESTS, Cost, Source
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import AuditRecord
+from hexhub.schema import AuditRecord, User
 from hexhub.sites import operator
 from hexhub.sites.operator.maintenance import storage
 from hexhub.sites.shared.membership import storage_sharing
@@ -33,8 +33,8 @@ class CheckInputs:
         hub.store.subscribe(self._note_change)
 
     def _note_change(self, change: Change) -> None:
-        """Every change by a user is audited. Counters and cached files cause no scan."""
-        if change.keys is None or any(record is AuditRecord for record, _ in change.keys):
+        """Counters and cached files cause no scan. SCIM can mark an account without a record."""
+        if change.keys is None or any(record in (AuditRecord, User) for record, _ in change.keys):
             self._audited_index = change.index
 
     @property
@@ -65,7 +65,7 @@ class CheckInputs:
             return await self._get(route)
         # These two routes first test the storage, which background tasks already do.
         if route == "/storage/status":
-            return msgspec.to_builtins(await storage._status(self._hub))
+            return msgspec.to_builtins(await storage.describe_status(self._hub))
         if route == "/storage/sharing":
             return msgspec.to_builtins(storage_sharing.report(self._hub))
         if route == "/backups" and self._hub.node.replica:

@@ -55,11 +55,11 @@ class Provider:
         self.settings = settings
         self.failures = Failures()
         self._issuers = issuers
-        self._endpoints = Endpoints(client, issuers.now)
+        self.endpoints = Endpoints(client, issuers.now)
 
     async def close(self) -> None:
         """Close the outbound HTTP connections."""
-        await self._endpoints.close()
+        await self.endpoints.close()
 
     async def authorization_url(self, attempt: AuthorizationRequest, *, again: bool) -> str:
         """Build the authorization URL. `again` forces reauthentication.
@@ -114,7 +114,7 @@ class Provider:
             )
         issuer = self._issuers.get(settings.issuer)
         found = await issuer.discovery()
-        answer = await self._endpoints.request_tokens(
+        answer = await self.endpoints.request_tokens(
             settings,
             found,
             {
@@ -136,7 +136,7 @@ class Provider:
         asks = groups is None and (ask_groups or settings.required_group is not None)
         more = None
         if asks or not (claims.get("preferred_username") and claims.get("email")):
-            more = await self._endpoints.userinfo(found, answer.get("access_token"), claims["sub"])
+            more = await self.endpoints.userinfo(found, answer.get("access_token"), claims["sub"])
         if groups is None and asks:
             groups = self._groups(claims, more)
         elif groups is None and more is not None:
@@ -153,7 +153,7 @@ class Provider:
         settings = self._settings()
         found = await self._issuers.get(settings.issuer).discovery()
         fields = {"grant_type": "refresh_token", "refresh_token": token}
-        answer = await self._endpoints.request_tokens(settings, found, fields)
+        answer = await self.endpoints.request_tokens(settings, found, fields)
         fresh = _refresh_token(answer.get("refresh_token")) or token
         return RefreshedTokens(fresh, answer.get("access_token"), answer.get("id_token"))
 
@@ -172,7 +172,7 @@ class Provider:
         more = None
         if needs_groups or settings.scim_claim not in claims:
             found = await issuer.discovery()
-            more = await self._endpoints.userinfo(found, renewed.access_token, subject)
+            more = await self.endpoints.userinfo(found, renewed.access_token, subject)
             if more is None and not claims:
                 # GitLab may refresh the token of a blocked user, but returns no claims.
                 cause = "the provider returned neither an ID token nor userinfo"
@@ -208,7 +208,7 @@ class Provider:
 
     def _clock_skew_error(self, error: TokenTimeError) -> SignInError:
         """Build the error for clock skew, detected when a newly issued token is not valid."""
-        ahead, cause = self._endpoints.ahead, str(error)
+        ahead, cause = self.endpoints.ahead, str(error)
         if ahead is not None and abs(ahead) > CLOCK_SKEW_MAX:
             side = "ahead of" if ahead > timedelta() else "behind"
             seconds = int(abs(ahead).total_seconds())

@@ -99,6 +99,13 @@ async def unmounted_storage(site):
     (site.folder / "away").rename(site.folder / "volume")
 
 
+@fault("storage", "note", "caching is paused")
+async def nearly_full_volume(site):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+        yield
+
+
 @fault("objects", "bad", "1 missing")
 async def lost_object(site):
     body = await publish(site.client, "acorn")

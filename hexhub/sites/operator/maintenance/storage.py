@@ -111,7 +111,7 @@ async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> objec
 async def status(call: Call) -> object:
     """The owner of the storage, other writers, and known damage."""
     await call.hub.files.collector.ownership.refresh()
-    return await _status(call.hub)
+    return await describe_status(call.hub)
 
 
 @routes.post("/storage/claim", allow=WRITE)
@@ -135,10 +135,11 @@ async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
         details = {"node": hub.node.settings.name, "displaced": names}
         await takeovers.record_claim(hub, operator_origin(call), "storage.claim", details)
         await ownership.claim(force=force)
-    return await _status(hub) | {"claimed": not dry_run, "displaced": displaced}
+    return await describe_status(hub) | {"claimed": not dry_run, "displaced": displaced}
 
 
-async def _status(hub: Hub) -> dict[str, object]:
+async def describe_status(hub: Hub) -> dict[str, object]:
+    """Describe the storage from its last check."""
     ownership = hub.files.collector.ownership
     return {
         "cluster": ownership.cluster,

@@ -5,6 +5,7 @@ import pytest
 from hexhub.domain.accounts import suspension, users
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
+from hexhub.findings.sso import check_deprovisioning
 from hexhub.schema import FormerUser, Identity, ScimAccount
 from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
@@ -88,6 +89,8 @@ async def test_the_last_administrator_is_reported_until_suspended(scim, way):
     await scim.hub.user("mara", admin=True)
     assert await works(olaf)
     assert list(await listed(scim, "deprovisioned_administrators")) == ["olaf"]
+    (finding,) = check_deprovisioning({"deprovisioned_administrators": [{"name": "olaf"}]})
+    assert finding.level == "bad"
     await operate(scim.hub, suspension.suspend, "olaf")
     assert await listed(scim, "deprovisioned_administrators") == {}
 
