@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from hexhub.errors import StorageFull
 from hexhub.storage import Storage
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.hybrid import HybridStorage
@@ -95,6 +96,12 @@ async def is_caching_paused(storage: Storage) -> bool:
         return directory is not None and await directory.reserve.is_caching_paused()
     except OSError:  # `writable` reports a missing or failed directory
         return False
+
+
+async def require_room_to_cache(storage: Storage) -> None:
+    """Raise StorageFull for a mirrored file that needs `put`, because it is pinned or indexed."""
+    if await is_caching_paused(storage):
+        raise StorageFull("caching is paused to leave room for publishing; free some disk space")
 
 
 class CacheUsage(NamedTuple):

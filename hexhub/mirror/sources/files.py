@@ -15,6 +15,7 @@ from hexhub.mirror.sources import downloads
 from hexhub.mirror.sources.origin import SIZE_MAX, Origins, slots_per_host
 from hexhub.schema import SourceFile
 from hexhub.storage import open_referenced
+from hexhub.storage.backends import require_room_to_cache
 from hexhub.storage.damage import Damaged
 
 if TYPE_CHECKING:
@@ -118,6 +119,7 @@ class SourceFiles:
                     pin = view.get(SourceFile, url.location)
                 if signed is None and pin is not None and pin.checksum != spooled.checksum:
                     raise sources.pin_mismatch(url.location)
+                await require_room_to_cache(self._storage)
                 await self._storage.put(spooled)
         except TooLarge:
             raise _too_large(url) from None

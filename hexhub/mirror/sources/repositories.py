@@ -36,6 +36,7 @@ from hexhub.mirror.sources.git_relay import OverLimit, relay
 from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins, slots_per_host
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
+from hexhub.storage.backends import require_room_to_cache
 from hexhub.storage.spool import file_chunks, one_chunk
 
 if TYPE_CHECKING:
@@ -303,6 +304,7 @@ class SourceRepositories:
 
     async def _put(self, chunks: AsyncIterator[bytes]) -> bytes:
         async with self._spool.take(chunks, SIZE_MAX) as spooled:
+            await require_room_to_cache(self._storage)
             await self._storage.put(spooled)
         return spooled.checksum
 

@@ -25,6 +25,13 @@ async def test_file_is_a_download_and_is_served_without_its_origin(world):
     assert (await world.get("acme/tool.js")).status == 403
 
 
+async def test_a_file_leaves_the_space_for_publishing(world, monkeypatch):
+    world.origin.files["/acme/tool"] = b"tool"
+    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    response = await world.get("acme/tool")
+    assert (response.status, b"caching is paused" in response.body) == (503, True)
+
+
 async def test_sources_can_be_paused_without_a_public_upstream(world):
     world.origin.files["/acme/tool"] = b"tool"
     await world.hub.user("root", password="a good password", admin=True)
