@@ -258,5 +258,10 @@ def prepend_message(call: Call, text: str) -> None:
     call.message = quoted_message(f"{text}. {_unquoted(call.message)}" if call.message else text)
 
 
+def append_message(call: Call, text: str) -> None:
+    """Put a warning after the response's `x-hex-message`."""
+    call.message = quoted_message(f"{_unquoted(call.message)}. {text}" if call.message else text)
+
+
 def _unquoted(message: str) -> str:
     return message.split('"')[1]

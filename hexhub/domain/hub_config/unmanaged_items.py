@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hexhub.domain.accounts import grants, managed_members, memberships
@@ -11,6 +11,7 @@ from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.hub_config.config_items import Parts
 from hexhub.domain.trusted_publishing import config_values
+from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.formats.text.shell import format_command
 from hexhub.schema import PUBLIC, AppliedPart, Membership, Publisher
 
@@ -20,16 +21,22 @@ if TYPE_CHECKING:
 MEMBERS_SHOWN = 100
 
 
-def find_notices(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
+def find_notices(
+    view: View, files: Iterable[HubFile], wanted: dict[str, Parts]
+) -> Iterator[ChangeNotice]:
     """List them for the organizations and packages that the files name. Use a thread."""
     yield from _members(view, wanted)
-    yield from _publishers(view, wanted)
+    names = (name for each in files for name in (*(each.publishers or ()), *(each.packages or ())))
+    yield from _publishers(view, wanted, {(PUBLIC, name) for name in names})
 
 
 def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
     rows = [row for row in view.scan(AppliedPart) if row.kind == managed_members.KIND]
-    managed = set(managed_members.resolve_managed(view, rows).values())
-    managed.update(managed_members.resolve(view, name) for name in wanted[managed_members.KIND])
+    unbound = [row for row in rows if not row.account]
+    managed = set(managed_members.resolve_managed(view, unbound).values())
+    managed.update((row.name[0], row.account) for row in rows if row.account)
+    added = wanted[managed_members.KIND].keys() - {row.name for row in rows}
+    managed.update(managed_members.resolve(view, name) for name in added)
     for (where,) in sorted(wanted["organization"]):
         names = [
             row.username
@@ -45,14 +52,9 @@ def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
             yield _note(f"Unmanaged members of {where}: {listed}.", command)
 
 
-def _publishers(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
-    public = {
-        name[:2]
-        for kind, items in wanted.items()
-        if kind.startswith(("package ", "publisher"))
-        for name in items
-        if name[0] == PUBLIC
-    }
+def _publishers(
+    view: View, wanted: dict[str, Parts], public: set[tuple[str, ...]]
+) -> Iterator[ChangeNotice]:
     governed = (
         prefix
         for (name,) in wanted["organization"]
@@ -63,7 +65,9 @@ def _publishers(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
             name = config_values.name_of(row)
             if name not in wanted["publisher"] and not get_managed(view, "publisher", name):
                 grant = grants.from_publisher(view, row)
-                yield _note(f"Unmanaged publisher: {grant.name}.", grant.command)
+                limits = (("workflow", row.workflow), ("environment", row.environment))
+                details = "".join(f", {key} {value}" for key, value in limits if value)
+                yield _note(f"Unmanaged publisher: {grant.name}{details}.", grant.command)
 
 
 def _note(text: str, command: str) -> ChangeNotice:

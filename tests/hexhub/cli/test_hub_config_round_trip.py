@@ -49,7 +49,7 @@ retention set acme --keep 3 --keep-days 5 --only all
 retention keep-all hexpm/acorn
 quota set acme --packages 7 --bytes 1G
 quota set hexpm --packages 9
-rules deny oak --version '< 1.4.0' --repository acme
+rules deny oak --version '< 1.4.0' --repository acme --reason 'Leaks: tokens'
 rules license allow GPL-3.0 --package mongo_*
 rules retired
 rules cooldown 36h --package phoenix*

@@ -25,6 +25,7 @@ EXCEPTIONS = {
     "shared/accounts/key_warnings.py missing_dependencies": "follows a key that the caller could grant",
     "shared/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",
     "shared/configuration/apply_warnings.py _review_packages": "only hub administrators apply",
+    "shared/configuration/advisory_effects.py _affected_releases": "only hub administrators import",
     "shared/configuration/rule_effects.py _resolve": "only hub administrators manage rules",
     "shared/configuration/rule_effects.py _known_versions": "only hub administrators manage rules",
     "shared/content/archives.py viewer": "test mode has no access control under /repo",

@@ -86,6 +86,7 @@ def add_to_header(call: Call, notices: Sequence[ChangeNotice], *, labeled: bool 
         else replace(each, next_step="")
         for each in notices
     ]
-    for notice in reversed(limit(safe, HEADER_SIZE_MAX)):
+    # `hexhub publish` recognizes a staged upload by the start of the header.
+    for notice in limit(safe, HEADER_SIZE_MAX):
         label = f"{notice.level}: " if labeled else ""
-        responses.prepend_message(call, label + notice.message.removesuffix("."))
+        responses.append_message(call, label + notice.message.removesuffix("."))

@@ -73,7 +73,7 @@ async def apply(
     ]
     # The file's own changes are not manual ones.
     entries = [each for each in collected.entries if each.kind is not NoticeKind.MANAGED_ITEM]
-    unmanaged = partial(unmanaged_items.find_notices, wanted=wanted)
+    unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
     await _report(hub, [*entries, Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged)])
     await apply_warnings.add_warnings(hub, changes, wanted["member"], now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))

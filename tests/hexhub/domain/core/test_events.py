@@ -138,6 +138,8 @@ NOT_CHANGES = {
     "download_history.evict_oldest": "old rows",
     "download_history.record": "records a read",
     "download_history.record_gap": "a count",
+    "daily_usage.add": "a count",
+    "daily_usage.begin_day": "a count",
     "downloads.add": "a count",
     "downloads.delete_day": "a part of a change",
     "downloads.move_day": "a part of a change",
