@@ -13,6 +13,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.formats.configuration import group_advice
+from hexhub.formats.packages.version import sort_key
 
 
 def _password(from_stdin: bool) -> dict[str, object]:
@@ -225,6 +226,19 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
 
+def _warn_of_older_node(options: Options, name: str) -> list[str]:
+    """Before 0.8.0, a suspension ends with its account. Before 0.3.0, the route is missing."""
+    with options.open("GET", "/whoami", check=False) as response:
+        if response.status == 200 and sort_key(response.json()["version"]) >= sort_key("0.8.0"):
+            return []
+    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
+    warning = (
+        f"{name} is suspended, which ends with the account on a node before 0.8.0. If the user can "
+        "still sign in at an SSO provider, they can create a new account: deactivate them there first."
+    )
+    return [warning] if name.lower() in suspended else []
+
+
 @user.command("delete")
 @click.argument("name")
 @as_json
@@ -235,9 +249,12 @@ def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None
     # Fail before prompting if the user is unknown.
     options.request("GET", "/keys", query={"user": name})
     what = f"the account {name} (the username cannot be reused)"
-    if not consent.confirm(what, as_json, asks_always=True):
+    warnings = _warn_of_older_node(options, name)
+    if not consent.confirm(what, as_json, asks_always=True, warnings=warnings):
         return
     value = options.request("POST", f"/users/{quote_segment(name)}/delete")
+    if warnings and consent.yes:
+        value.setdefault("warnings", []).extend(warnings)
     show(value, as_json, f"Deleted user {name}")
 
 

@@ -87,7 +87,10 @@ def find_unlinked(view: View, issuer: str, claim: str) -> str | None:
             user = users.find(view, account.username)
             if suspension_state.SCIM in suspension_state.sources(view, user):
                 return user.username
-    return None
+    urls = providers.urls(view, issuer) if claim else ()
+    sources = {DIRECTORY_USER + identities.id_of(url, claim) for url in urls}
+    suspended = (user for user in view.scan(User) if sources.intersection(user.suspended_by))
+    return next((user.username for user in suspended), None)
 
 
 def lift(tx: Transaction, origin: Origin, username: str, now: datetime) -> FormerUser | None:

@@ -394,6 +394,26 @@ async def test_deleting_a_suspended_user_notes_that_the_suspension_remains(scene
     assert "Lifted the suspension" in (await scene.run("user resume vera")).out
 
 
+async def test_deleting_a_suspended_user_warns_on_an_older_node(scene, monkeypatch):
+    monkeypatch.setattr("hexhub.sites.operator.accounts.identity.__version__", "0.7.0")
+    await scene.hub.user("vera")
+    await scene.run("user suspend vera")
+    assert "ends with the account" in (await scene.run("user delete vera --yes")).err
+
+
+async def test_a_mistyped_owner_is_named(scene):
+    assert (
+        "unknown user olav" in (await scene.node("package", "add-owner", "hexpm/open", "olav")).err
+    )
+
+
+async def test_a_rule_reports_only_its_own_effect(scene):
+    for line in ("allow acme/billing --despite deny", "cooldown 7d --repository acme"):
+        await scene.run(f"rules {line}")
+    assert (await value(scene, "rules deny acme/*"))["matched"] == ["acme/twin 1.0.0"]
+    assert "still blocks" in (await scene.run("rules allow acme/twin --despite cooldown")).err
+
+
 async def test_an_advisory_for_the_wrong_repository_names_its_likely_target(scene):
     missed = {
         "billing": "acme/billing",

@@ -28,7 +28,7 @@ from hexhub.errors import Invalid
 from hexhub.formats.repository.download_events import key_identity
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import FormerUser, Key, KeyUse, Organization, User
+from hexhub.schema import Key, KeyUse, Organization, User
 from hexhub.sites.operator.framework.paging import list_response, table_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
@@ -151,15 +151,17 @@ async def suspend_user(call: Call) -> object:
 
 
 @routes.post("/users/{name}/resume", allow=WRITE)
-@Spec(returns={"user~": USER, "deleted_user~": "str"})
+@Spec(returns={"user": USER, "deleted_user~": "str"})
 async def resume_user(call: Call) -> object:
     """Resume a suspended account and its keys, or lift the suspension of a deleted account."""
     user = await call.hub.store.transact(
         accounts.resume, operator_origin(call), call.path["name"], call.now
     )
-    return (
-        {"deleted_user": user.username} if isinstance(user, FormerUser) else {"user": _user(user)}
-    )
+    if isinstance(user, User):
+        return {"user": _user(user)}
+    # Released programs read `user`.
+    blank = User(username=user.username, created_at=user.deleted_at, updated_at=user.deleted_at)
+    return {"user": _user(blank), "deleted_user": user.username}
 
 
 @routes.post("/users/{name}/admin", allow=WRITE)

@@ -61,7 +61,7 @@ def _add_field_details(errors: Errors, call: Call) -> dict[str, str | Errors]:
         ):
             found[field] = f"has invalid format; use only {_NAMES[subject]}"
         elif message == "unknown user":
-            found[field] = f"unknown user {call.parameter(field)}"
+            found[field] = f"unknown user {call.parameter(field) or call.parameter('who')}"
         else:
             found[field] = _PERMISSION_PROBLEMS.get(message, message)
     return found

@@ -71,12 +71,17 @@ def _require_current_secret(call: Call) -> None:
         encryption.require_current(view, call.hub.keys.root)
 
 
+def _address_of(person: ProviderUser) -> str:
+    """Entra ID omits `email` by default, and sends the address as the username."""
+    return person.address or (person.username if "@" in person.username else "")
+
+
 async def _require_unsuspended(call: Call, person: ProviderUser) -> None:
     """Raise Forbidden before a link that would evade the suspension of a former account."""
     issuer, claim = person.issuer, person.directory_id
 
     def find(view: View) -> str | None:
-        deleted = deleted_accounts.find(view, issuer, person.subject, claim, person.address)
+        deleted = deleted_accounts.find(view, issuer, person.subject, claim, _address_of(person))
         return deleted or deleted_accounts.find_unlinked(view, issuer, claim)
 
     if name := await table_scans.read_in_thread(call.hub.store, find):
@@ -188,11 +193,11 @@ async def _create(
         return login.form(call, newcomer.back, NOT_MATCHED, 403)
     # The provider's address counts, because the form accepts any other.
     holder = await table_scans.read_in_thread(
-        hub.store, identities.find_suspended_by_address, person.address, person.issuer
+        hub.store, identities.find_suspended_by_address, _address_of(person), person.issuer
     )
     if holder:
         cause = "a new identity has the email address of a suspended account; resume that account, or delete and then resume it"
-        if person.address.lower() not in holder.verified_addresses:
+        if _address_of(person).lower() not in holder.verified_addresses:
             cause += ", or create an account for the owner of that unverified address"
         hub.auth.sso.failures.record(cause, call.now, holder.username)
         return login.form(call, newcomer.back, SUSPENDED, 403)

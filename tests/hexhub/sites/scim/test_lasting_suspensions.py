@@ -116,7 +116,8 @@ async def test_a_suspension_outlives_its_account_until_it_is_lifted(scim, origin
         await browser.send("/admin/users", "/admin/users/olaf/resume")
     else:
         assert (await scim.sign_in("newcomer", "2", email=ADDRESS))[1].status == 303
-        assert (await admin.post("/api/admin/users/olaf/resume")).value == {"deleted_user": "olaf"}
+        value = (await admin.post("/api/admin/users/olaf/resume")).value
+        assert value["deleted_user"] == value["user"]["username"] == "olaf"
     returned, _ = await scim.sign_in("olaf2", "1", **claims)
     assert (await returned.get("/dashboard")).status == 200
 
@@ -127,3 +128,19 @@ async def test_unlinking_does_not_readmit_a_user_whom_scim_deleted(scim):
     await leave(scim, id, "delete")
     await operate(scim.hub, identities.unlink, "olaf")
     assert (await scim.sign_in("olaf2", "1"))[1].status == 403
+
+
+@pytest.mark.parametrize("way", ["scim", "suspended", "deleted"])
+async def test_a_token_without_an_email_claim_does_not_evade_a_suspension(scim, way):
+    await scim.hub.user("olaf", address=ADDRESS)
+    if way == "scim":
+        await leave(scim, await scim.add("olaf", "1"), "delete")
+    else:
+        await operate(scim.hub, suspension.suspend, "olaf")
+    if way == "deleted":
+        await operate(scim.hub, accounts.delete, "olaf")
+    browser, page = await scim.sign_in("other" if way == "scim" else ADDRESS, "1", email=None)
+    if page.status == 303:
+        form = "/login/sso/account"
+        page = await browser.send(form, form, username="olaf2", email="new@example.org")
+    assert page.status == 403
