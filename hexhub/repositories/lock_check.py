@@ -30,6 +30,7 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
+from hexhub.domain.rules.upstream_names import is_unchecked_import
 from hexhub.errors import HubError
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
@@ -63,8 +64,8 @@ class RegistryFacts:
     package: RegistryPackage | None = None
     release: RegistryRelease | None = None
     own: bool = False
-    needs_comparison: bool = False
-    """Whether the hosted release has yet to be compared with the upstream's namesake."""
+    clash: str | None = None
+    """The package's, if the hosted release has yet to be compared with the upstream's."""
     hidden: bool = False
     """Whether the package is hosted here, and the viewer may not see it."""
     not_checked: str | None = None
@@ -256,7 +257,7 @@ class LockCheck:
         # Each upstream has its own workers, so that one that hangs cannot delay the others.
         await asyncio.gather(
             *(self._load_remote(*each, found) for each in remote.items()),
-            *(self._load_original(each, found) for each in found if found[each].needs_comparison),
+            *(self._load_original(each, found) for each in found if found[each].clash),
         )
         return found
 
@@ -264,15 +265,14 @@ class LockCheck:
         self, locked: LockedRelease, found: dict[LockedRelease, RegistryFacts]
     ) -> None:
         """The upstream's advisories also apply to an identical release that is hosted here."""
-        facts, mirror = (
-            replace(found[locked], needs_comparison=False),
-            self._upstreams.mirror(PUBLIC),
-        )
+        facts, mirror = found[locked], self._upstreams.mirror(PUBLIC)
         assert mirror is not None
         assert facts.package is not None
         try:
-            flagged = await mirror.names.hosted_copies.add_upstream_flags(facts.package)
-            found[locked] = self._remember(locked, replace(facts, flagged=flagged))
+            flagged = await mirror.names.hosted_copies.add_upstream_flags(
+                facts.package, needs_lists=facts.clash == "unchecked"
+            )
+            found[locked] = self._remember(locked, replace(facts, clash=None, flagged=flagged))
         except HubError:
             found[locked] = replace(facts, not_checked=OUTAGE)
 
@@ -328,8 +328,9 @@ class LockCheck:
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
             package = package or RegistryPackage(name, repository)
-            needs_comparison = has_namesake and release is not None
-            return RegistryFacts(package, release, True, needs_comparison, verdict=verdict)
+            is_suspect = mirror and hosted and (has_namesake or is_unchecked_import(hosted))
+            clash = hosted.clash if hosted and release and is_suspect else None
+            return RegistryFacts(package, release, True, clash, verdict=verdict)
         if repository != PUBLIC:
             return RegistryFacts(own=True, verdict=verdict)
         return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None

@@ -170,6 +170,11 @@ def list_conflicts(view: View) -> list[Conflict]:
     return found
 
 
+def is_unchecked_import(package: Package) -> bool:
+    """Whether a public package was imported while the upstream's names were unavailable."""
+    return (package.repository, package.clash, package.unchecked_at) == (PUBLIC, "unchecked", None)
+
+
 def record_clash(
     tx: Transaction,
     repository: str,

@@ -12,7 +12,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from hexhub.domain.rules import release_facts
-from hexhub.errors import HubError, NotFound, Unreachable
+from hexhub.errors import HubError, NotFound, Unavailable, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.verified_files import VerifiedFiles, checksum_of
@@ -35,13 +35,16 @@ class HostedCopies:
                 return all(checksum_of(entry, key) == each for key, each in checksums.items())
         return False
 
-    async def add_upstream_flags(self, hosted: wire.RegistryPackage) -> wire.RegistryPackage:
+    async def add_upstream_flags(
+        self, hosted: wire.RegistryPackage, *, needs_lists: bool
+    ) -> wire.RegistryPackage:
         """Add the original's advisories to an entry with one release, if that is a copy.
 
         Raises HubError if the lists flag that version, and the upstream's entry is unavailable.
+        With `needs_lists`, it also does so during an outage without cached lists.
         """
         (release,), name = hosted.releases, hosted.name
-        listed = await self._listed(name)
+        listed = await self._listed(name, needs_lists)
         if listed is None or release.version not in listed.with_advisories | listed.retired:
             return hosted
         if self._upstream.settings.offline and not self._files.index.get(f"packages/{name}"):
@@ -55,10 +58,16 @@ class HostedCopies:
                 return release_facts.with_flags(hosted, [(release, flags)])
         return hosted
 
-    async def _listed(self, name: str) -> ListedPackage | None:
-        with suppress(HubError, TimeoutError):
-            async with asyncio.timeout(self._upstream.settings.wait_s):
+    async def _listed(self, name: str, needs_lists: bool) -> ListedPackage | None:
+        settings = self._upstream.settings
+        try:
+            async with asyncio.timeout(settings.wait_s):
                 await self._files.lists(LISTS_MAX_AGE)
+        except (Unavailable, TimeoutError):
+            if needs_lists and not (settings.offline or self._files.index.get("versions")):
+                raise Unreachable("the upstream's lists are unavailable") from None
+        except HubError:
+            pass  # an upstream without lists would never complete the check
         with suppress(HubError):
             if (lists := await self._files.cached_lists()) is not None:
                 return lists.package(name)

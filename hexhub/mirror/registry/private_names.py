@@ -293,7 +293,7 @@ class PrivateNames:
 
     async def _is_imported_copy(self, package: Package) -> bool:
         """Whether an import with a working upstream would have skipped the package."""
-        if (package.repository, package.clash, package.unchecked_at) != (PUBLIC, "unchecked", None):
+        if not upstream_names.is_unchecked_import(package):
             return False
         checksums = await table_scans.read_in_thread(
             self._store,

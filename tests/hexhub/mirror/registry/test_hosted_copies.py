@@ -28,9 +28,9 @@ async def import_during_an_outage(world, *bodies):
     options = ("--repository", "hexpm", "--user", "mara")
     done = await node("import", "static", str(world.folder / "source"), *options)
     assert done.code == 0, done
+    assert await gate(user, "jason", "1.0.0") == {"incomplete"}
     upstream.outage = None
     await world.advance(minutes=2)
-    await node.hub.hub.mirror.names.check_names()
     return user
 
 
@@ -45,6 +45,8 @@ async def import_during_an_outage(world, *bodies):
 async def test_the_advisory_follows_the_checksum(tmp_path, bodies, listed, outcome):
     async with open_world(tmp_path) as world:
         user = await import_during_an_outage(world, *bodies)
+        assert await gate(user, "jason", "1.0.0") == {outcome}
+        await user.hub.hub.mirror.names.check_names()
         assert list(await releases(user, "/repo/packages/jason")) == listed
         assert await gate(user, "jason", "1.0.0") == {outcome}
 
@@ -52,6 +54,7 @@ async def test_the_advisory_follows_the_checksum(tmp_path, bodies, listed, outco
 async def test_only_a_flagged_version_depends_on_the_upstream(tmp_path):
     async with open_world(tmp_path) as world:
         user = await import_during_an_outage(world, ORIGINAL, PATCHED)
+        await user.hub.hub.mirror.names.check_names()
         world.upstream.outage = unavailable
         assert await gate(user, "jason", "1.0.1") == {"passed"}
         assert not world.upstream.requests["/packages/jason"]
