@@ -195,9 +195,11 @@ class Mirror:
             raise
         until = await self._tarballs.decide(release)
         try:
-            return await self._tarballs.fetch(release, until)
+            copy = await self._tarballs.fetch(release, until)
         except BadUpstreamResponse as mismatch:
-            return await self._tarballs.verify_again(release, mismatch)
+            copy = await self._tarballs.verify_again(release, mismatch)
+        is_first = self.licenses.downloaded.pop(release.path, False)
+        return replace(copy, state="miss") if is_first else copy
 
     async def preview_tarball(
         self, name: str, version: str, rules: RuleSet

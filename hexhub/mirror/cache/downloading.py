@@ -14,6 +14,7 @@ from hexhub.errors import (
     HubError,
     NotFound,
     SignatureFailure,
+    StorageFull,
 )
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.failures import Failures
@@ -125,7 +126,8 @@ class Downloader:
             if policy.is_signed and isinstance(error, SignatureFailure):
                 self._signature_failures.add(path, error)
             # A cached failure would make clients receive the previous file, which is outdated.
-            if not served:
+            # Room for a temporary copy can return with the end of any response.
+            if not (served or isinstance(error, StorageFull)):
                 self._note_failure(path, error)
             raise
         assert row is not None

@@ -439,10 +439,10 @@ class FileCache:
         ):
             self.storer.writer.hurry()
             await self._index.wait_until_stored(path)
-            if self.failures.get(path).unstored == copy.row:
-                raise Unavailable("this member cannot store the file")
             # A downloaded file stays in the index only if it was stored.
-            if copy.state != "miss" or self._index.get(path) != copy.row:
+            if (row := self._index.get(path)) is None or row.checksum != copy.row.checksum:
+                raise Unavailable("this member has not stored the file")
+            if copy.state != "miss":
                 await open_referenced(self._storage, copy.row.checksum)
         return found
 

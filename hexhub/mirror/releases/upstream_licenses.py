@@ -41,6 +41,8 @@ class UpstreamLicenses:
         self._files = files
         self._names = names
         self._parsed: LRUCache[bytes, Licenses] = LRUCache(REMEMBERED_MAX)
+        self.downloaded: LRUCache[str, bool] = LRUCache(REMEMBERED_MAX)
+        """Tarballs that were fetched for their license. Their first download is no cache hit."""
 
     async def fetch(
         self, name: str, release: wire.RegistryRelease, *, patient: bool = True
@@ -59,6 +61,8 @@ class UpstreamLicenses:
                     lambda: cache.get(path, policy), lambda copy: self.read(copy.row)
                 )
                 self._record(name, release, copy.row, found)
+                if copy.state == "miss":
+                    self.downloaded[path] = True
         return found if found is not None else await self.from_api(name)
 
     async def cached(self, name: str, releases: list[wire.RegistryRelease]) -> dict[str, Licenses]:

@@ -308,3 +308,14 @@ async def test_a_cached_response_changes_with_its_verdict(tmp_path, monkeypatch,
             )
             await scene.wait(TWO_MINUTES)
             await each(scene)
+
+
+async def test_a_tarball_that_was_fetched_for_its_license_is_a_miss_once(tmp_path):
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("pine", VERSION)
+        node = await world.start("hub")
+        await add_rules(node, LICENSE)
+        await node.hub.nobody.get("/repo/packages/pine")
+        for state in ("MISS", "HIT"):
+            response = await node.hub.nobody.get(f"/repo/tarballs/pine-{VERSION}.tar")
+            assert response.headers["X-Cache"] == state
