@@ -17,6 +17,7 @@ from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
 from hexhub.mirror.cache import cache_index
 from hexhub.mirror.registry.transparent_use import TransparentUse
+from hexhub.sites.operator.accounts import identity
 from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
@@ -395,7 +396,7 @@ async def test_deleting_a_suspended_user_notes_that_the_suspension_remains(scene
 
 
 async def test_deleting_a_suspended_user_warns_on_an_older_node(scene, monkeypatch):
-    monkeypatch.setattr("hexhub.sites.operator.accounts.identity.__version__", "0.7.0")
+    monkeypatch.setattr(identity, "__version__", "0.7.0")
     await scene.hub.user("vera")
     await scene.run("user suspend vera")
     assert "ends with the account" in (await scene.run("user delete vera --yes")).err

@@ -60,6 +60,7 @@ async def test_a_narrow_grant_names_the_plain_one_that_remains(scene):
     assert "overrides later advisories" in (await scene.run("rules allow jason")).err
     added = await scene.run("rules allow jason --despite deny")
     assert "'allow jason' of hexpm still overrides" in added.err
+    assert "every package" in (await scene.run("rules allow * --despite cooldown")).err
 
 
 async def test_only_a_narrow_grant_waits_for_the_upgrade(scene, monkeypatch):

@@ -32,7 +32,9 @@ async def add_warnings(
         lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
     )
     found = dict(zip(added, await rule_effects.review(hub, rules), strict=True))
-    for match, rule in zip(found.values(), rules, strict=True):
+    pairs = zip(found.values(), rules, strict=True)
+    denials = {rule.repository: (match, rule) for match, rule in pairs if rule.kind == "deny"}
+    for match, rule in denials.values():  # once for each repository
         rule_effects.warn_of_client_caches(hub, match, rule)
     found |= await table_scans.read_in_thread(hub.store, _review_packages, changes)
     unproven = () if hub.confirm_addresses else members

@@ -80,7 +80,7 @@ def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
         route = "the transparent mirror" if mirror.is_public else f"/upstreams/{rule.repository}"
         match.warn(
             f"In the last week, mix used {route}, which still lists blocked releases. Those "
-            "clients print the rule, but install a cached copy. Move them to the standard setup "
+            "clients can install a cached copy. Move them to the standard setup "
             "on /setup, or delete their package caches and run `hexhub check mix.lock` in CI"
         )
 
@@ -112,9 +112,13 @@ def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rul
 
 
 def _warn_of_broad_grant(hub: Hub, match: Match, rule: Rule) -> None:
-    """A narrow rule has its own ID, so it does not replace the plain one."""
+    """Warn if a narrow rule exempts more than it seems. It does not replace a plain one."""
     if rule.kind not in NARROW.values():
         return
+    if precedence.is_general(rule) and not rule.requirement:  # the form's default
+        match.warn(
+            f"{_title(rule)} applies to every package. To exempt one, remove it and name that"
+        )
     for each in hub.registry.filtered.rules.for_repository(rule.repository).rules:
         is_same = each.pattern == rule.pattern and each.requirement in (None, rule.requirement)
         if each.kind == "allow" and is_same:
@@ -236,11 +240,14 @@ async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:
 def _has_effect(rule: Rule, blocked: Blocked, version: str) -> bool:
     if (verdict := blocked.get(version)) is None:
         return rule.kind in ALLOWING
-    return rule.kind == "deny" or (verdict.rule is not None and verdict.rule.id == rule.id)
+    cause = verdict.rule
+    return cause is not None and (cause.id == rule.id or cause.kind == rule.kind == "deny")
 
 
 def _is_overridden(rule: Rule, verdict: Verdict | None) -> bool:
-    """A narrow rule for a whole package is meant to leave the other kinds of blocks in effect."""
+    """A narrow rule for a whole package is meant to leave the automatic rules in effect."""
+    if rule.kind == "deny":  # an allowlist's grants are meant to override its general rule
+        return verdict is None and not _decides_all(rule)
     if rule.kind in NARROW.values() and not rule.requirement:
-        return bool(verdict and verdict.rule and NARROW.get(verdict.rule.kind) == rule.kind)
+        return bool(verdict and verdict.rule and verdict.rule.kind == "deny")
     return rule.kind in NAMED
