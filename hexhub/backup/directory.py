@@ -135,7 +135,7 @@ class DirectorySchedule(Schedule):
     async def create_backup(
         self, source: write.Source, progress: Progress = ignore_progress
     ) -> Path:
-        """Write an archive and delete all but the newest `keep`. Raises OSError, NotOwner.
+        """Write an archive and apply the retention limit. Raises OSError, NotOwner.
 
         If objects cannot be read, the file is retained and IncompleteBackup is raised.
         """
@@ -174,10 +174,11 @@ class DirectorySchedule(Schedule):
         return path
 
     async def _prune(self, folder: BackupFolder, source: write.Source) -> None:
-        """Retain this hub's newest `keep` files, and its newest complete backup.
+        """Retain this hub's newest `keep` files, and its newest `keep` complete backups.
 
-        That backup may hold the only copy of an object that the later ones lack. A file is deleted
-        only if its header names this cluster, or one that it replaced.
+        Any of those may hold the only intact copy of an object: before 0.8.0, an archive with a
+        corrupt object was named complete. A file is deleted only if its header names this cluster,
+        or one that it replaced.
         """
         guard, headers = self.ownership(source), await folder.read_headers()
         await guard.require_owner(folder)
@@ -189,7 +190,7 @@ class DirectorySchedule(Schedule):
         last = self.last and self.last.replace(microsecond=0)
         keep = await self._retention(folder, source)
         for old in entries[:-keep]:
-            if old not in complete[-1:] and old.at != last:
+            if old not in complete[-keep:] and old.at != last:
                 await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
 
     def find(self, name: str) -> Path:

@@ -249,3 +249,17 @@ async def test_the_lease_is_renewed_while_it_is_held_and_then_released(monkeypat
         source.clock.advance(exclusion.RENEW_S)
         await renewed.wait()
     transact.assert_awaited_with(exclusion.backups.renew_lease, lease.token, None)
+
+
+@pytest.mark.parametrize(
+    ("kinds", "keep", "days"),
+    [("ccciiii", 3, [0, 1, 2, 4, 5, 6]), ("ccciiii", 1, [2, 6]), ("ciicc", 2, [3, 4])],
+)
+async def test_incomplete_archives_displace_no_complete_one(
+    tmp_path, monkeypatch, kinds, keep, days
+):
+    headers = {entry(day, complete=kind == "c"): OURS for day, kind in enumerate(kinds)}
+    place = Directory(tmp_path, monkeypatch, headers)
+    place.schedule.keep = keep
+    await place.prune()
+    assert place.retained_days() == days
