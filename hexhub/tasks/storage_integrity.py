@@ -16,11 +16,12 @@ import structlog
 from cluster import Node, Record
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
-from hexhub.errors import HubError, NotFound, Unavailable
-from hexhub.schema import CachedFile
+from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
+from hexhub.schema import CachedFile, SourceFile
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
 from hexhub.storage.damage import Damaged, Problem
+from hexhub.storage.disk_reserve import Purpose
 from hexhub.storage.replica_cache import bulk_reads
 
 SCRUB_INTERVAL_S = 3600
@@ -189,11 +190,15 @@ class StorageIntegrity:
         if not suspects:
             return
         references = await self._references(suspects)
+        on_peers = await self._cached_on_peers(references)
         for checksum in sorted(suspects):
             rows = references.get(checksum)
             if rows is None:
                 self._damage.discard(checksum)
             elif problem := await self._inspect(checksum):
+                if problem == "missing" and checksum in on_peers and await self._lacks_room(rows):
+                    self._damage.discard(checksum)  # the backfill reports the full disk
+                    continue
                 self._damage.record(checksum, problem)
                 used_by = [objects.describe(row, checksum) for row in rows]
                 finding = Finding(checksum.hex(), problem, used_by)
@@ -201,6 +206,30 @@ class StorageIntegrity:
                     finding.error = await self._repair(checksum, rows)
                 repaired = repair and finding.error is None
                 (report.repaired if repaired else report.damaged).append(finding)
+
+    async def _cached_on_peers(self, references: dict[bytes, list[Record]]) -> set[bytes]:
+        """Return the objects that only the mirror uses, and that a reachable voter stores."""
+        cached = {
+            checksum
+            for checksum, rows in references.items()
+            if not any(objects.is_hosted(type(row)) for row in rows)
+        }
+        if cached and (peers := self._layers.peers):
+            with suppress(Unavailable):
+                return cached - await peers.missing_on_voters(cached)
+        return set()
+
+    async def _lacks_room(self, rows: list[Record]) -> bool:
+        """Whether the disk reserve refuses a copy of the cached object that these rows reference."""
+        assert self._layers.directory is not None
+        reserve = self._layers.directory.reserve
+        if not isinstance(rows[0], CachedFile | SourceFile):  # a Git pack has no recorded size
+            return await reserve.is_caching_paused()
+        try:
+            async with reserve.claim(rows[0].size, Purpose.CACHED_COPY):
+                return False
+        except StorageFull:
+            return True
 
     async def _references(self, checksums: set[bytes]) -> dict[bytes, list[Record]]:
         found = defaultdict(list)

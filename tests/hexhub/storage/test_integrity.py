@@ -11,13 +11,14 @@ import pytest
 from hexhub.errors import Unavailable
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.storage import s3, s3_client
+from hexhub.storage import disk_reserve, s3, s3_client
 from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
+    cache_file,
     doctor,
     metric,
     path_of,
@@ -293,3 +294,25 @@ async def test_an_object_that_awaits_replication_is_not_damaged(hub, tmp_path, i
         ).scrub(0)
 
         assert (here.holds(checksum), here.storage.repaired) == (True, repaired)
+
+
+async def test_a_refused_copy_of_a_peers_cached_file_is_not_damage(hub, tmp_path, monkeypatch):
+    hosted = await publish(hub, "acorn")
+    cached, lost = await cache_file(hub, b"cached"), await cache_file(hub, b"lost")
+    async with storage_nodes(tmp_path, 2) as (here, peer):
+        for body in (hosted, cached):
+            plant(peer.folder / "storage", body)
+        integrity = storage_integrity.StorageIntegrity(
+            hub.hub.node, here.storage, AsyncMock(), hub.hub.now
+        )
+        await integrity.verify(storage_integrity.IntegrityReport(), deep=False, repair=False)
+        assert here.storage.damaged == 3
+
+        monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: 0)
+        here.clock.advance(disk_reserve.MEASUREMENT_S)
+        await integrity.scrub(0)
+        report = storage_integrity.IntegrityReport()
+        await integrity.verify(report, deep=False, repair=True)
+
+        expected = {hashlib.sha256(body).hexdigest() for body in (hosted, lost)}
+        assert ({each.object for each in report.damaged}, here.storage.damaged) == (expected, 2)
