@@ -29,6 +29,8 @@ class MigrationReport:
     copied: int = 0
     copied_bytes: int = 0
     failed: dict[str, str] = field(default_factory=dict)
+    corrupt: list[str] = field(default_factory=list)
+    """Those of `failed` that are corrupt in the source, so that another run cannot copy them."""
 
 
 async def migrate(
@@ -56,6 +58,8 @@ async def migrate(
                 report.copied_bytes += size
         except (HubError, OSError) as error:
             report.failed[checksum.hex()] = str(error) or type(error).__name__
+            if source.damage.is_corrupt(checksum):
+                report.corrupt.append(checksum.hex())
         progress(report)
     return report
 

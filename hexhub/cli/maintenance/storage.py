@@ -7,6 +7,7 @@ import json
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -184,6 +185,15 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
     """
     with node_files.writing(options.local, options.config.storage_path):
         value = asyncio.run(_migrate(options, to, not no_read_back))
+    corrupt = set(value.pop("corrupt"))
+    value["omitted"] = sorted(_find_cached(options, corrupt)) if corrupt else []
+    for name in value["omitted"]:
+        del value["failed"][name]
+        click.echo(
+            f"warning: omitted the corrupt cached file {name}; "
+            "`hexhub storage verify --repair` downloads it again",
+            err=True,
+        )
     text = (
         f"{value['wanted']} objects: {value['there']} already present, {value['copied']} copied "
         f"({value['copied_bytes']} bytes), {len(value['failed'])} failed"
@@ -196,7 +206,48 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
     for name, reason in value["failed"].items():
         click.echo(f"hexhub: {name}: {reason}", err=True)
     if value["failed"]:
-        raise Failed("some objects were not copied; run this again", ExitCode.PARTIAL)
+        advice = "run this again"
+        if corrupt.intersection(value["failed"]):
+            advice = (
+                f"repair the corrupt ones (docs/operations/storage-verification.md), then {advice}"
+            )
+        raise Failed(f"some objects were not copied; {advice}", ExitCode.PARTIAL)
+
+
+def _find_cached(options: Options, corrupt: set[str]) -> set[str]:
+    """Return the corrupt objects that only the mirror uses; none if the tables cannot be read."""
+    from cluster import ClusterError, DataInUse
+    from cluster.offline import view_unchanged
+    from hexhub.domain.core import objects
+    from hexhub.schema import schema
+
+    directory = options.config.data_dir / "cluster"
+    if not directory.is_dir():
+        return set()
+    try:
+        with view_unchanged(directory, schema) as view:
+            used = corrupt.intersection(map(bytes.hex, objects.referenced_checksums(view)))
+            return used.difference(map(bytes.hex, objects.hosted_checksums(view)))
+    except DataInUse:
+        return _query_cached(options, corrupt)
+    except (ClusterError, OSError):
+        return set()
+
+
+def _query_cached(options: Options, corrupt: set[str]) -> set[str]:
+    """Like `_find_cached`, for a running node. It hashes objects only if the damage is new to it."""
+    uses: dict[str, list[str]] = {}
+    with suppress(Failed):
+        for deep in (False, True):
+            result = _run_verification(options, {"deep": deep, "repair": False}).get("result", {})
+            uses |= {each["object"]: each["used_by"] for each in result.get("damaged", ())}
+            if corrupt.issubset(uses):
+                break
+    return {
+        name
+        for name in corrupt.intersection(uses)
+        if all(label.startswith("mirror ") for label in uses[name])
+    }
 
 
 async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]:

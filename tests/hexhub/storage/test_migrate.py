@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import json
 import os
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -16,9 +17,10 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.migrate import MigrationReport, migrate
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
-from tests.hexhub.cli.commands import run
+from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
+from tests.hexhub.storage.maintenance import cache_file, path_of, publish
 from tests.hexhub.storage.object_io import put, read
 from tests.hexhub.storage.s3_settings import settings
 from tests.support.node import RunningNode
@@ -158,3 +160,25 @@ def test_a_node_moves_to_a_bucket_by_its_commands(s3_server: str, tmp_path: Path
         assert "objects: 1" in node.command("storage", "stats")
     finally:
         node.stop()
+
+
+async def test_the_command_omits_a_corrupt_file_only_if_it_is_cached(s3_server, tmp_path):
+    bucket, folder = await buckets.make_bucket(s3_server), tmp_path / "data/storage"
+    environ = {name.upper(): text for name, text in settings(s3_server, bucket.name).items()}
+
+    async def run_migration():
+        output = await node("storage", "migrate", "--to", "s3", "--json", **environ)
+        value = json.loads(output.out)
+        assert value["omitted"] == [cached.name]
+        assert "warning: omitted" in output.err
+        return output.code, list(value["failed"])
+
+    async with operated(tmp_path) as node:
+        body = await publish(node.hub, "acorn")
+        hosted, cached = path_of(folder, body), path_of(folder, await cache_file(node.hub, b"dep"))
+        for path in (hosted, cached):
+            path.write_bytes(b"corrupt")
+        assert await run_migration() == (10, [hosted.name])
+    assert await run_migration() == (10, [hosted.name])
+    hosted.write_bytes(body)
+    assert await run_migration() == (0, [])
