@@ -23,11 +23,15 @@ SCAN_RETRY_S = 60.0
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
     """Yield the background tasks that maintain this node's storage."""
     collector, integrity = hub.files.collector, hub.files.integrity
+    retries = {
+        name: asyncio.Event() for name in ("storage_sweep", "storage_scrub", "storage_repair")
+    }
     yield collector.ownership.task()
     yield Task(
         "storage_sweep",
         collector.run_scheduled,
         garbage_collection.INTERVAL_S,
+        wake=retries["storage_sweep"],
         retry_s=SCAN_RETRY_S,
     )
     yield Task(
@@ -35,15 +39,17 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         partial(integrity.scrub, config.scrub_days),
         storage_integrity.SCRUB_INTERVAL_S,
         initial_delay_s=FIRST_SCRUB_S,
+        wake=retries["storage_scrub"],
         retry_s=SCAN_RETRY_S,
     )
     yield Task(
         "storage_repair",
         integrity.repair_known,
         REPAIR_INTERVAL_S,
+        wake=retries["storage_repair"],
         resources=partial(_invalidating_responses, hub),
     )
-    yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
+    yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
     if (migration := hub.files.migration) is not None:
         yield migration.sharing.task()
         yield from migration.tasks()
@@ -60,6 +66,17 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
             hub.clock,
         )
         yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)
+
+
+async def _probe(hub: Hub, retries: dict[str, asyncio.Event]) -> None:
+    """When the storage recovers, end the backoff of the failed tasks, which `doctor` reports."""
+    integrity = hub.files.integrity
+    was_writable = integrity.writable
+    await integrity.probe()
+    if integrity.writable and not was_writable:
+        for name, wake in retries.items():
+            if (status := hub.tasks.statuses.get(name)) and status.consecutive_failures:
+                wake.set()
 
 
 @asynccontextmanager

@@ -4,13 +4,15 @@ import asyncio
 import hashlib
 import json
 from datetime import timedelta
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from hexhub.errors import Unavailable
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
+from hexhub.node import storage_tasks
+from hexhub.runtime.task_runner import Task
 from hexhub.storage import disk_reserve, s3, s3_client
 from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings
@@ -316,3 +318,16 @@ async def test_a_refused_copy_of_a_peers_cached_file_is_not_damage(hub, tmp_path
 
         expected = {hashlib.sha256(body).hexdigest() for body in (hosted, lost)}
         assert ({each.object for each in report.damaged}, here.storage.damaged) == (expected, 2)
+
+
+async def test_only_failed_tasks_are_woken_when_the_storage_recovers(hub, monkeypatch):
+    tasks = {
+        each.name: each for each in storage_tasks.configured(hub.hub, Mock(data_dir=hub.folder))
+    }
+    await hub.hub.tasks.run_once(Task("storage_scrub", AsyncMock(side_effect=OSError), None))
+    await hub.hub.tasks.run_once(tasks["storage_repair"])
+    for writable, is_woken in ((True, False), (False, False), (True, True)):
+        monkeypatch.setattr(hub.hub.storage, "writable", AsyncMock(return_value=writable))
+        await tasks["storage_probe"].step()
+        assert tasks["storage_scrub"].wake.is_set() == is_woken
+    assert not tasks["storage_repair"].wake.is_set()
