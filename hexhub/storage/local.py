@@ -499,9 +499,13 @@ class LocalStorage:
         """Create the directory again if it was deleted while this storage was open."""
         await self._run(self._folder.mkdir, parents=True, exist_ok=True)
 
+    def is_full(self) -> bool:
+        """Whether the volume has too little free space for any write."""
+        return _is_full(self._folder)
+
     async def writable(self) -> bool:
         """Whether the local disk is neither read-only nor full, and has recovered from failed writes."""
-        if is_read_only(self._folder) or _is_full(self._folder):
+        if is_read_only(self._folder) or self.is_full():
             return False
         return not any([await check.find_problem() for check in self.write_checks])
 

@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+from hexhub.findings.node import check_health
 from hexhub.storage.local import LocalStorage
 
 
@@ -12,3 +13,11 @@ async def test_full_volume_is_not_writable_until_it_has_space(tmp_path, monkeypa
         monkeypatch.setattr("shutil.disk_usage", lambda _, usage=usage: usage)
         assert await storage.writable() is writable
     await storage.close()
+
+
+async def test_the_finding_for_a_full_volume_names_the_cause_and_the_procedure(hub, monkeypatch):
+    monkeypatch.setattr("hexhub.storage.local.FREE_BYTES_MIN", 1 << 62)
+    response = await hub.nobody.get("/health")
+    findings = check_health({"status": response.status, "body": response.value})
+    (finding,) = (each for each in findings if "the storage volume is full" in repr(each))
+    assert finding.fix.endswith("storage.md#disk-full")

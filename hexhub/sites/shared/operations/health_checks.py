@@ -15,6 +15,7 @@ from hexhub.storage.backends import layers_of
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 
 NOT_REACHED = "not reachable by other voters"
+DISK_FULL_FIX = "free up space: see docs/operations/storage.md#disk-full"
 
 Result = tuple[dict[str, object], int]
 """The response body and status."""
@@ -82,10 +83,12 @@ async def _not_ready_reason(hub: Hub) -> str | None:
     return hub.health.verdict.unready_reason(hub.health.name)
 
 
-def _bucket_diagnosis(hub: Hub) -> dict[str, str]:
-    """Return `cause` and `fix` if the bucket does not accept writes. They are public."""
-    bucket = layers_of(hub.storage).bucket
-    diagnosis = bucket.diagnosis if bucket else None
+def _storage_diagnosis(hub: Hub) -> dict[str, str]:
+    """Return `cause` and `fix` for a full volume or a failing bucket. They are public."""
+    layers = layers_of(hub.storage)
+    if layers.directory and layers.directory.is_full():
+        return {"cause": "the storage volume is full", "fix": DISK_FULL_FIX}
+    diagnosis = layers.bucket.diagnosis if layers.bucket else None
     return diagnosis._asdict() if diagnosis else {}
 
 
@@ -153,7 +156,7 @@ async def components(call: Call) -> Result:
                 "storage": {
                     "ok": writable and call.hub.storage.damaged == 0,
                     "writable": writable,
-                    **_bucket_diagnosis(call.hub),
+                    **_storage_diagnosis(call.hub),
                     "damaged": call.hub.storage.damaged,
                     "missing": call.hub.storage.damage.missing,
                     "ownership": call.hub.files.collector.ownership.status.state,
