@@ -71,7 +71,6 @@ async def site(s3_server, tmp_path, monkeypatch):
         }
         async with operated(tmp_path / "old", **settings) as node:
             site = Site(node, bucket, faults, settings, tmp_path)
-            for module in ("maintenance.backup_locations", "diagnostics.checks_backups"):
-                monkeypatch.setattr(f"hexhub.cli.{module}.now", site.hub.now)
+            monkeypatch.setattr("hexhub.cli.maintenance.backup_locations.now", site.hub.now)
             site.acorn = await publish(node.hub, "acorn")
             yield site
