@@ -72,5 +72,6 @@ async def site(s3_server, tmp_path, monkeypatch):
         async with operated(tmp_path / "old", **settings) as node:
             site = Site(node, bucket, faults, settings, tmp_path)
             monkeypatch.setattr("hexhub.cli.maintenance.backup_locations.now", site.hub.now)
+            monkeypatch.setattr("hexhub.cli.diagnostics.node_findings.now", site.hub.now)
             site.acorn = await publish(node.hub, "acorn")
             yield site
