@@ -52,7 +52,7 @@ class Backlog(msgspec.Struct, frozen=True, kw_only=True):
 class Backfill:
     """Fetches missing objects from peers, or from the bucket into a replica.
 
-    `pointed_to` lists all referenced checksums. `carriers` are the record types that reference
+    `list_referenced` lists all referenced checksums. `tables` are the record types that reference
     objects, and `of` returns the checksums in one such record.
     """
 
@@ -60,17 +60,17 @@ class Backfill:
         self,
         storage: PeerStorage | ReplicaBucketStorage,
         store: Store,
-        carriers: tuple[type[Record], ...],
+        tables: tuple[type[Record], ...],
         of: Callable[[Record | None], tuple[bytes, ...]],
-        pointed_to: Callable[[Store], Awaitable[Iterable[bytes]]],
+        list_referenced: Callable[[Store], Awaitable[Iterable[bytes]]],
         clock: Clock,
     ) -> None:
         self._clock = clock
         self._storage = storage
         self._store = store
-        self._carriers = carriers
+        self._tables = tables
         self._of = of
-        self._pointed_to = pointed_to
+        self._list_referenced = list_referenced
         self._queue = storage.queue
         self._queue.known = False
         self._scan_due = True
@@ -90,7 +90,7 @@ class Backfill:
             self._require_scan()
             self._queue.wake.set()
             return
-        carried = [(kind, key) for kind, key in change.keys if kind in self._carriers]
+        carried = [(kind, key) for kind, key in change.keys if kind in self._tables]
         if not carried:
             return
         if fetches_on_demand(self._storage):
@@ -194,7 +194,7 @@ class Backfill:
         self._scan_due = False
         wanted = self._queue.wanted
         earlier = list(wanted)
-        missing = await self._storage.missing_locally(await self._pointed_to(self._store))
+        missing = await self._storage.missing_locally(await self._list_referenced(self._store))
         for checksum in earlier:
             wanted.pop(checksum, None)
         if any(checksum not in self._queue.unchecked for checksum in missing):

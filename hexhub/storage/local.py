@@ -160,10 +160,10 @@ class LocalStorage:
         """Objects that may have their file already, but not durably."""
         self.behind = 0
         folder.mkdir(parents=True, exist_ok=True)
-        self._together: GroupCommit | None = None
+        self._group_commit: GroupCommit | None = None
         if journals is not None:
             with suppress(DataInUse):  # a running node owns the journals: sync each object instead
-                self._together = GroupCommit(
+                self._group_commit = GroupCommit(
                     journals,
                     folder,
                     place=self._place,
@@ -187,13 +187,13 @@ class LocalStorage:
 
     async def put(self, spooled: Spooled) -> None:
         """Store an object durably on the local disk. Raises StorageFull, Unavailable."""
-        together, data = self._together, spooled.data
+        group, data = self._group_commit, spooled.data
         try:
             await self.guard.before_write(spooled.checksum)
-            if together is None or data is None or len(data) > OBJECT_MAX or not together.accepts:
+            if group is None or data is None or len(data) > OBJECT_MAX or not group.accepts:
                 await self._run(self._put, spooled)
             else:
-                await together.put(spooled.checksum, data)
+                await group.put(spooled.checksum, data)
         except OSError as error:
             self._doubt_writes(error)
             raise translate_write_error(error) from error
@@ -204,15 +204,15 @@ class LocalStorage:
 
         After a failure, some of them may be stored.
         """
-        together = self._together
-        if together is None or not together.accepts:
+        group = self._group_commit
+        if group is None or not group.accepts:
             for each in objects:  # one at a time, so that threads remain for requests
                 await self.put(each)
             return
         for each in objects:
             await self.guard.before_write(each.checksum)
         try:
-            await together.put_many({each.checksum: each.read() for each in objects})
+            await group.put_many({each.checksum: each.read() for each in objects})
         except OSError as error:
             self._doubt_writes(error)
             raise translate_write_error(error) from error
@@ -476,8 +476,8 @@ class LocalStorage:
     async def erase(self, checksum: bytes) -> None:
         """Delete an object's file and overwrite it in the journals. Raises DeletionRefused."""
         await self.guard.before_erase(checksum)
-        if self._together is not None:
-            await self._run(self._together.erase, checksum)
+        if self._group_commit is not None:
+            await self._run(self._group_commit.erase, checksum)
         await self._run(self._drop, checksum)
 
     async def drop(self, checksum: bytes) -> None:
@@ -511,9 +511,9 @@ class LocalStorage:
 
     async def close(self) -> None:
         """Finish queued writes and stop the I/O threads."""
-        together, self._together = self._together, None
-        if together is not None:
-            await asyncio.to_thread(together.close)
+        group, self._group_commit = self._group_commit, None
+        if group is not None:
+            await asyncio.to_thread(group.close)
         self._executor.shutdown(wait=True)
 
     def _filename(self, checksum: bytes) -> str:

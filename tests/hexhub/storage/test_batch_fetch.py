@@ -75,7 +75,7 @@ async def test_a_batch_whose_sync_failed_stays_wanted(nodes):
 
 async def test_a_batch_is_stored_without_group_commit(nodes):
     await store(nodes[1], SMALL)
-    nodes[0].local._together.works = False
+    nodes[0].local._group_commit.works = False
     assert await fetch_batch(nodes[0], SMALL) == []
     assert await nodes[0].local.missing(map(sha256, SMALL)) == []
 
