@@ -12,7 +12,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from hexhub.domain.rules import release_facts
-from hexhub.errors import HubError, NotFound, Unavailable, Unreachable
+from hexhub.errors import HubError, NotFound, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.verified_files import VerifiedFiles, checksum_of
@@ -63,11 +63,11 @@ class HostedCopies:
         try:
             async with asyncio.timeout(settings.wait_s):
                 await self._files.lists(LISTS_MAX_AGE)
-        except (Unavailable, TimeoutError):
+        except NotFound:
+            pass  # an upstream without lists would never complete the check
+        except (HubError, TimeoutError):
             if needs_lists and not (settings.offline or self._files.index.get("versions")):
                 raise Unreachable("the upstream's lists are unavailable") from None
-        except HubError:
-            pass  # an upstream without lists would never complete the check
         with suppress(HubError):
             if (lists := await self._files.cached_lists()) is not None:
                 return lists.package(name)

@@ -29,7 +29,10 @@ async def import_during_an_outage(world, *bodies):
     done = await node("import", "static", str(world.folder / "source"), *options)
     assert done.code == 0, done
     assert await gate(user, "jason", "1.0.0") == {"incomplete"}
-    upstream.outage = None
+    upstream.outage, upstream.stale = None, {"/names": b"<html>Sign in to the proxy</html>"}
+    await world.advance(minutes=2)
+    assert await gate(user, "jason", "1.0.0") == {"incomplete"}
+    upstream.stale = {}
     await world.advance(minutes=2)
     return user
 
