@@ -228,15 +228,17 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
 
 def _warn_of_older_node(options: Options, name: str) -> list[str]:
     """Before 0.8.0, a suspension ends with its account. Before 0.3.0, the route is missing."""
+    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
+    if name.lower() not in suspended:
+        return []
     with options.open("GET", "/whoami", check=False) as response:
         if response.status == 200 and sort_key(response.json()["version"]) >= sort_key("0.8.0"):
             return []
-    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
     warning = (
         f"{name} is suspended, which ends with the account on a node before 0.8.0. If the user can "
         "still sign in at an SSO provider, they can create a new account: deactivate them there first."
     )
-    return [warning] if name.lower() in suspended else []
+    return [warning]
 
 
 @user.command("delete")
