@@ -50,7 +50,8 @@ def test_a_broken_leaders_email_moves_to_an_upgraded_voter(tmp_path, release):
             members.stop()
 
 
-def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_path):
+@releases.previous_and(releases.V0_7_0)
+def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_path, release):
     def doctor(node):
         output = node.try_command("doctor", "--json")
         value = json.loads(output.stdout)
@@ -62,7 +63,7 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
     members = start(
         tmp_path,
         2,
-        root=releases.check_out(releases.V0_7_0),
+        root=releases.check_out(release),
         HEXHUB_APPLY=str(tmp_path / "hub.yaml"),
         CLUSTER_EXPECT="2",
         HEXHUB_README_PICTURES="false",

@@ -6,8 +6,9 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
-def test_no_older_member_reads_a_narrow_grant(tmp_path):
-    members = start(tmp_path, 2, root=releases.check_out(releases.V0_7_0), CLUSTER_EXPECT="2")
+@releases.previous_and(releases.V0_7_0)
+def test_no_older_member_reads_a_narrow_grant(tmp_path, release):
+    members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     try:
         members.wait_until_healthy()
         new, old = members
