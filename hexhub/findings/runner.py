@@ -23,7 +23,7 @@ from hexhub.findings.schedule import Run, is_due
 from hexhub.health.member_health import MemberHealth
 from hexhub.runtime.task_runner import Task, describe
 
-INTERVAL_S = 15.0
+INTERVAL_S = 20.0
 DEBOUNCE_S = 1.0
 POLL_S = 0.1
 TIMEOUTS_S = {Cost.MEMORY: 30.0, Cost.IO: 30.0, Cost.TABLES: 90.0, Cost.VENDOR: 90.0}
