@@ -269,11 +269,12 @@ class LockCheck:
         assert mirror is not None
         assert facts.package is not None
         try:
-            flagged = await mirror.names.hosted_copies.add_upstream_flags(
-                facts.package, needs_lists=facts.clash == "unchecked"
-            )
+            async with asyncio.timeout(self._timings.lock_check_s):
+                flagged = await mirror.names.hosted_copies.add_upstream_flags(
+                    facts.package, needs_lists=facts.clash == "unchecked"
+                )
             found[locked] = self._remember(locked, replace(facts, clash=None, flagged=flagged))
-        except HubError:
+        except (HubError, TimeoutError):
             found[locked] = replace(facts, not_checked=OUTAGE)
 
     async def _load_remote(

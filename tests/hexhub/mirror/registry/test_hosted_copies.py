@@ -1,5 +1,7 @@
 """A copy that was imported during an outage does not hide the upstream's advisories."""
 
+import asyncio
+
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
@@ -61,4 +63,13 @@ async def test_only_a_flagged_version_depends_on_the_upstream(tmp_path):
         world.upstream.outage = unavailable
         assert await gate(user, "jason", "1.0.1") == {"passed"}
         assert not world.upstream.requests["/packages/jason"]
+        assert await gate(user, "jason", "1.0.0") == {"incomplete"}
+
+
+async def test_the_comparison_ends_at_the_gates_deadline(tmp_path, monkeypatch):
+    async with open_world(tmp_path) as world:
+        user = await import_during_an_outage(world, ORIGINAL)
+        user.hub.timings.lock_check_s = 0.01
+        copies = user.hub.hub.mirror.names.hosted_copies
+        monkeypatch.setattr(copies, "_entry", lambda name: asyncio.Event().wait())
         assert await gate(user, "jason", "1.0.0") == {"incomplete"}
