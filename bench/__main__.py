@@ -3,7 +3,7 @@
     python -m bench [--only WORDS] [--dir DIR] [--into PAGE...]
 
 DIR retains the large test registry between runs. `--into` replaces the tables in those pages:
-docs/performance.md and docs/contributing/benchmarks.md.
+docs/reference/performance.md and docs/contributing/benchmarks.md.
 """
 
 from __future__ import annotations

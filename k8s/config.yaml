@@ -1,4 +1,4 @@
-# Settings: see docs/configuration.md. Pods read them at startup.
+# Settings: see docs/reference/configuration.md. Pods read them at startup.
 apiVersion: v1
 kind: ConfigMap
 metadata:

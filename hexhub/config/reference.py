@@ -1,4 +1,4 @@
-"""Generates the tables in docs/configuration.md from the setting declarations."""
+"""Generates the tables in docs/reference/configuration.md from the setting declarations."""
 
 from __future__ import annotations
 

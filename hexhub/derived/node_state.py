@@ -159,7 +159,7 @@ class NodeState:
                 "suspended",
                 reason,
                 reason,
-                "see docs/operations/ownership.md#copied-and-rolled-back-nodes",
+                "see docs/reference/ownership.md#copied-and-rolled-back-nodes",
             )
         if self.evidence is not None:
             return self._describe(self.evidence)

@@ -7,7 +7,7 @@ from typing import Any
 
 from hexhub.findings.finding import Finding
 
-MANUAL = "see docs/operations/ownership.md#copied-and-rolled-back-nodes"
+MANUAL = "see docs/reference/ownership.md#copied-and-rolled-back-nodes"
 REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
 
 

@@ -39,7 +39,7 @@ class Hook(Record, kw_only=True):
 
 
 class Announcement(Value, kw_only=True):
-    """The payload of an event that has no audit record. See docs/events.md for `data`."""
+    """The payload of an event that has no audit record. See docs/reference/events.md for `data`."""
 
     organization: str | None = None
     data: dict[str, Any] = msgspec.field(default_factory=dict)

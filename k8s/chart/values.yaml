@@ -29,7 +29,7 @@ readReplicas:
   nodeSelector: {}
   tolerations: []
 
-# Any setting of docs/configuration.md, such as LOG_FORMAT. Secrets belong below `secrets`.
+# Any setting of docs/reference/configuration.md, such as LOG_FORMAT. Secrets belong below `secrets`.
 settings: {}
 
 # Configuration as code, in the format of `hexhub export`. Changes apply without a restart. Define the

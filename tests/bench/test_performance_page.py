@@ -10,7 +10,7 @@ import pytest
 from bench.__main__ import SECTIONS, replaced
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = (DOCS / "performance.md", DOCS / "contributing" / "benchmarks.md")
+PAGES = (DOCS / "reference" / "performance.md", DOCS / "contributing" / "benchmarks.md")
 TABLE = "| a |\n|---|\n| {} |\n"
 
 

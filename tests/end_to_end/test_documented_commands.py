@@ -51,7 +51,9 @@ LOCK = '%{{"jason": {{:hex, :jason, "1.4.5", "{}", [:mix], [], "hexpm", "{}"}}}}
 def _blocks() -> Iterator[tuple[str, str]]:
     """The `hexhub` commands of each section, by page and first command."""
     for page in PAGES:
-        text = (ROOT / "docs" / f"{page}.md").read_text("utf-8")
+        files = (ROOT / "docs" / folder / f"{page}.md" for folder in (".", "reference"))
+        text = "\n## Reference\n".join(file.read_text("utf-8") for file in files if file.exists())
+        assert text, page
         for section in re.split(r"^##+ .*", text, flags=re.M):
             blocks = [
                 block or "".join(re.findall(r"^\|([^|]+)", table, flags=re.M)).replace("`", "\n")

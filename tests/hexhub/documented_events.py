@@ -1,4 +1,4 @@
-"""The examples of docs/events.md, by kind of event."""
+"""The examples of docs/reference/events.md, by kind of event."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-PAGE = Path(__file__).parents[2] / "docs/events.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/events.md"
 OBJECT = re.compile(r"^([A-Z]+) = (.+)$", re.MULTILINE)
 EVENT = re.compile(r"^- `([a-z_.]+)`: (.+)$", re.MULTILINE)
 GROUP = re.compile(r"((?:^- `[a-z_.]+`: .+\n)+)```js\n(.+)\n```$", re.MULTILINE)
@@ -37,6 +37,6 @@ def examples() -> dict[str, tuple[str, dict[str, Any]]]:
 def undocumented(kind: str, params: dict[str, Any]) -> str | None:
     """What the page lacks about an event that happened."""
     if kind not in examples():
-        return f"docs/events.md has no event {kind}"
+        return f"docs/reference/events.md has no event {kind}"
     more = params.keys() - examples()[kind][1].keys() - {"target_user"}
-    return f"docs/events.md: the example of {kind} lacks {sorted(more)}" if more else None
+    return f"docs/reference/events.md: the example of {kind} lacks {sorted(more)}" if more else None

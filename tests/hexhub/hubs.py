@@ -200,7 +200,7 @@ class TestHub:
             await self.readers.collect()
 
     def undocumented(self) -> list[str]:
-        """What docs/events.md lacks about the changes that were made here."""
+        """What docs/reference/events.md lacks about the changes that were made here."""
         with self.hub.store.view() as view:
             found = {undocumented(row.action, row.params) for row in view.scan(AuditRecord)}
         return sorted(each for each in found if each)
@@ -303,7 +303,7 @@ def _split(text: str) -> tuple[str, str | None]:
 async def running(
     folder: Path, *, face: str = "hot", listen_on: int = 0, **settings: str
 ) -> AsyncIterator[TestHub]:
-    """A hub on a free port with these settings (names of docs/configuration.md, in lower case).
+    """A hub on a free port with these settings (names of docs/reference/configuration.md, in lower case).
 
     `face`: `hot`; `cold`, without the cache; or `readers`, where a process of its own answers
     what the cache may, and this one accepts no connections. `listen_on` is a fixed port.

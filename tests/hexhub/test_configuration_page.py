@@ -1,4 +1,4 @@
-"""docs/configuration.md matches the declared settings."""
+"""docs/reference/configuration.md matches the declared settings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.node import ROOT
 
 
 def page() -> str:
-    return (ROOT / "docs/configuration.md").read_text("utf-8")
+    return (ROOT / "docs/reference/configuration.md").read_text("utf-8")
 
 
 def test_the_configuration_page_matches_the_generated_reference() -> None:

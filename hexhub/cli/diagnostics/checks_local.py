@@ -38,7 +38,7 @@ def check_settings(config: Config) -> Iterator[Finding]:
     try:
         check_listening(config)
     except CannotStart as error:
-        yield Finding("settings", "bad", str(error), "see docs/configuration.md")
+        yield Finding("settings", "bad", str(error), "see docs/reference/configuration.md")
     else:
         yield Finding("settings", "ok", "valid")
     for proxies in config.behind_proxy:

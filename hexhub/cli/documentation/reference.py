@@ -1,4 +1,4 @@
-"""Generates the CLI reference, docs/cli.md, from the command declarations."""
+"""Generates the CLI reference, docs/reference/cli.md, from the command declarations."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ INTRODUCTION = """\
 
 By default, commands connect to a node's control socket and need no API key. Run them on the \
 node's host or in its container, as the user that owns its data directory. With `--hub`, they \
-[administer a hub from any machine](operations/remote-administration.md).
+[administer a hub from any machine](../operations/remote-administration.md).
 
 Every command accepts `--help`. Commands marked `[--json]` can print JSON; use it in scripts. \
 Commands marked "local only" need the node's settings or data directory, and refuse `--hub`."""

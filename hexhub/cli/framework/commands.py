@@ -150,7 +150,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "version": "Print the HexHub version.",
     },
 }
-"""The grouping in `--help` and docs/cli.md. It repeats the summaries, so `--help` imports no command."""
+"""The grouping in `--help` and docs/reference/cli.md. It repeats the summaries, so `--help` imports no command."""
 
 EXIT_CODES = {
     ExitCode.SUCCESS: "success",

@@ -120,7 +120,7 @@ def record(
     organization: str | None = None,
     package: Package | None = None,
 ) -> AuditRecord:
-    """Record a change and queue it for webhooks. docs/events.md lists actions and params.
+    """Record a change and queue it for webhooks. docs/reference/events.md lists actions and params.
 
     The record appears in the logs of the acting user (or `user`, before sign-in), of the affected
     or acting organization, and of the package. A package's governing organization is the default:

@@ -256,7 +256,7 @@ def _problem(kinds: object) -> str | None:
         return f"must have 1 to {EVENTS_MAX} entries"
     for each in kinds:
         if not PATTERN.fullmatch(each) or not events.matching(each):
-            return f"unknown event type {each[:64]}: see docs/events.md"
+            return f"unknown event type {each[:64]}: see docs/reference/events.md"
     return None
 
 

@@ -15,7 +15,7 @@ from hexhub.cli.framework.groups import ALIASES, CommandGroup, help_paragraphs
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.packages import package
 
-REFERENCE = Path(__file__).resolve().parents[3] / "docs/cli.md"
+REFERENCE = Path(__file__).resolve().parents[3] / "docs/reference/cli.md"
 
 
 def walk(command, path=""):
@@ -115,6 +115,8 @@ async def test_aliases_accept_global_options_and_still_ask_for_confirmation(tmp_
 
 def test_reference_is_current():
     page = run("man", "--markdown", environ={}).out
-    assert REFERENCE.read_text("utf-8") == page, "run: hexhub man --markdown > docs/cli.md"
+    assert REFERENCE.read_text("utf-8") == page, (
+        "run: hexhub man --markdown > docs/reference/cli.md"
+    )
     assert set(re.findall(r"^###+ (.+)", page, re.M)) == set(COMMANDS) - {""}
     assert [int(code) for code in re.findall(r"^\| (\d+) \|", page, re.M)] == list(EXIT_CODES)

@@ -36,7 +36,7 @@ def tasks(node, tmp_path):
 
 
 async def test_every_documented_task_is_scheduled_and_runs(node, tasks):
-    page = (ROOT / "docs/operations/background-tasks.md").read_text()
+    page = (ROOT / "docs/reference/background-tasks.md").read_text()
     documented = dict(re.findall(r"^\| `(\w+)` \| (leader|every node) \|", page, re.MULTILINE))
     assert {
         name: "leader" if task.leader_only or task.is_assigned else "every node"

@@ -72,7 +72,7 @@ SECTIONS = (
 
 HELP_TOPICS = {
     "/admin": "monitoring/overview",
-    "/admin/jobs": "operations/background-tasks",
+    "/admin/jobs": "reference/background-tasks",
     "/admin/users": "accounts",
     "/admin/organizations": "organizations",
     "/admin/keys": "api-keys",

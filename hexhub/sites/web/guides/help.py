@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from aiohttp.web import Response, StreamResponse
+from yarl import URL
 
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -14,7 +15,7 @@ from hexhub.sites.web.guides.manual_urls import GUIDES, MOVED_PAGES
 
 routes = Routes(pages.web)
 
-API_PAGE = "api"
+API_PAGE = "reference/api"
 """The page that ends with the generated endpoint reference."""
 PRIVATE_PAGE = "organizations"
 """The page whose commands make no sense for the public repository."""
@@ -42,7 +43,8 @@ async def show_topic(call: Call) -> StreamResponse:
     """Serve a manual page, or an image or another file of the manual."""
     name = call.path["topic"].removesuffix(".md") or manual.INDEX_PAGE
     if name in MOVED_PAGES:
-        return pages.redirect(f"/help/manual/{MOVED_PAGES[name]}", status=301)
+        target = URL(f"/help/manual/{MOVED_PAGES[name]}").with_query(call.request.query)
+        return pages.redirect(str(target), status=301)
     if download := await manual.download(name):
         content_type, body = download
         return Response(body=body, headers=FILE_HEADERS | {"Content-Type": content_type})

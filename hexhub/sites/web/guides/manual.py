@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 from markupsafe import Markup
 
 from hexhub.search.sources import Item
+from hexhub.sites.web.guides.manual_urls import moved_sections
 
 if TYPE_CHECKING:
     from markdown_it.token import Token
@@ -55,7 +56,8 @@ class Page:
     """A rendered page, which is cached for all readers and so contains nothing about a hub.
 
     `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
-    pairs. `code_spans` has each section's inline code, by its URL.
+    pairs. `code_spans` has each section's inline code, by its URL. `moved` has the URL for each
+    former anchor.
     """
 
     title: str
@@ -63,6 +65,7 @@ class Page:
     contents: list[tuple[str, str]]
     sections: list[Item]
     code_spans: dict[str, list[str]]
+    moved: dict[str, str]
 
 
 async def page(name: str) -> Page | None:
@@ -124,7 +127,8 @@ def _render(name: str) -> Page:
     parts: list[Markup | SnippetBlock] = [first]
     for block, text in zip(blocks, rest, strict=True):
         parts += block, text
-    return Page(title, parts, contents, sections, code_spans)
+    moved = {old: _url(new, "") for old, new in moved_sections().get(name, {}).items()}
+    return Page(title, parts, contents, sections, code_spans, moved)
 
 
 def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:

@@ -1,33 +1,48 @@
 """URLs of the manual that are not the path of a page. A released URL is never removed."""
 
+from functools import cache
+from pathlib import Path
+
+import yaml
+
 GUIDES = {
     "start": "developers",
     "publishing": "developers",
     "private": "organizations",
     "mirror": "mirror",
     "docs": "hosted-docs",
-    "api": "api",
+    "api": "reference/api",
 }
 """The page that `/help/NAME` serves."""
 
 MOVED_PAGES = {
+    "admin-api": "reference/admin-api",
     "advisories": "package-rules#security-advisories",
     "announcements": "email#announcements",
+    "api": "reference/api",
+    "cli": "reference/cli",
+    "configuration": "reference/configuration",
     "dependency-policies": "package-rules#dependency-policies",
     "email-verification": "email#email-verification",
+    "events": "reference/events",
     "feeds": "webhooks#feeds-and-badges",
     "licenses": "package-rules#license-rules",
+    "limitations": "reference/limitations",
     "lockout-warnings": "accounts#lockout-warnings",
     "mirror-freshness": "mirror#mirror-freshness-and-polling",
-    "operations/copies-and-rollbacks": "operations/ownership#copied-and-rolled-back-nodes",
+    "operations/background-tasks": "reference/background-tasks",
+    "operations/copies-and-rollbacks": "reference/ownership#copied-and-rolled-back-nodes",
     "operations/data-growth": "operations/storage#data-growth-and-disk-usage",
     "operations/first-day": "operations/production",
     "operations/garbage-collection": "operations/storage-verification#garbage-collection",
+    "operations/member-settings": "reference/member-settings",
     "operations/outbound": "operations/reverse-proxy#outbound-proxy-and-custom-ca",
+    "operations/ownership": "reference/ownership",
     "operations/production-checklist": "operations/production#production-checklist",
     "operations/remote-jobs": "operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers",
     "operations/s3-backups": "operations/backup#incremental-backups-to-s3",
     "operations/table-integrity": "operations/storage-verification#table-integrity",
+    "performance": "reference/performance",
     "permissions": "organizations#roles-and-permissions-rbac",
     "projects": "vulnerability-gate#projects-and-sboms",
     "protocol/README": "contributing/protocol/README",
@@ -37,8 +52,16 @@ MOVED_PAGES = {
     "protocol/mirror": "contributing/protocol/mirror",
     "protocol/registry": "contributing/protocol/registry",
     "protocol/tarball": "contributing/protocol/tarball",
+    "rate-limits": "reference/rate-limits",
     "removing-packages": "retention#removing-and-moving-packages",
     "sbom": "vulnerability-gate#software-bill-of-materials-sbom",
     "scim": "sso#scim-provisioning",
 }
 """The page and heading to which `/help/manual/NAME` redirects."""
+
+
+@cache
+def moved_sections() -> dict[str, dict[str, str]]:
+    """Return each page's former anchors, with the page and heading that have their subject."""
+    text = Path(__file__).with_name("moved_sections.yaml").read_text("utf-8")
+    return dict(yaml.load(text, Loader=getattr(yaml, "CBaseLoader", yaml.BaseLoader)))

@@ -30,7 +30,7 @@ def test_every_table_declares_exactly_one_bound():
 
 
 def test_expiring_tables_name_a_background_task():
-    tasks = first_column("docs/operations/background-tasks.md")
+    tasks = first_column("docs/reference/background-tasks.md")
     assert {bound.task for _, bound in declared(Expires)} <= tasks
 
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from hexhub.search.sources import Item
 
-SETTINGS_PAGE = "configuration"
-COMMANDS_PAGE = "cli"
+SETTINGS_PAGE = "reference/configuration"
+COMMANDS_PAGE = "reference/cli"
 PROGRAM = "hexhub"
 SETTING_PREFIX = "hexhub_"
 COMMAND_WORDS_MAX = 3

@@ -60,7 +60,7 @@ class Searcher:
         self._messages = Messages(self._index, code_spans, self._definitions, vocabulary.stop_words)
         self._topic_scorer = TopicScorer(self._index, vocabulary.stop_words)
         self._stop_words = vocabulary.stop_words
-        self._page_weights = vocabulary.page_weights
+        self._page_weights = {page: vocabulary.weigh_page(page) for page in pages}
         self._sections_of: dict[str, list[int]] = defaultdict(list)
         for number, (page, _) in enumerate(self._index.sections):
             self._sections_of[page].append(number)
@@ -92,7 +92,7 @@ class Searcher:
             for number, score in match.sections.items():
                 sections[number] += self._section_weights[number] * score
         scores = {
-            page: self._page_weights.get(page, 1.0)
+            page: self._page_weights[page]
             * (TOPIC_WEIGHT * topics[page] + max(sections[number] for number in numbers))
             for page, numbers in self._sections_of.items()
         }

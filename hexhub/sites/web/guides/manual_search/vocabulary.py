@@ -18,6 +18,10 @@ class Vocabulary:
     topics: dict[str, list[str]]
     page_weights: dict[str, float]
 
+    def weigh_page(self, page: str) -> float:
+        directory = page.partition("/")[0]
+        return self.page_weights.get(page, self.page_weights.get(directory, 1.0))
+
 
 def load() -> Vocabulary:
     text = Path(__file__).with_name("vocabulary.yaml").read_text("utf-8")

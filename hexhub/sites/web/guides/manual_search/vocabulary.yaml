@@ -253,7 +253,7 @@ topics:
     profile, user management, require 2FA, reset 2FA, change email address, password policy,
     sign out, list users, lost administrator access, browser sign-in, one-time password,
     session timeout, password requirements, change username, add administrator, second administrator
-  admin-api: >-
+  reference/admin-api: >-
     REST API, HTTP API, automation, scripts, OpenAPI, Swagger, endpoints, IP allowlist,
     restrict admin access, Terraform provider, VPN, manage users with a script,
     create users with the API, admin endpoints
@@ -263,7 +263,7 @@ topics:
   email#announcements: >-
     notice, banner, broadcast message, maintenance message, message of the day, MOTD,
     planned maintenance, notify all users, message to developers
-  api: >-
+  reference/api: >-
     REST API, HTTP API, API reference, endpoints, OpenAPI, Swagger, curl, programmatically, script,
     list packages, list versions, latest version, Authorization header
   api-keys: >-
@@ -282,7 +282,7 @@ topics:
     tamper evident, hash chain, log retention, forward logs, track changes, security events, SOC2,
     HIPAA, audit
   download-history: who downloaded, who fetched, downloads by key, downloads by user, forensics
-  cli: command line, commands, flags, exit codes, man page
+  reference/cli: command line, commands, flags, exit codes, man page
   clients: >-
     configure mix, point mix at the hub, add repository, mix hex.repo add,
     mix hex.organization auth, mix hex.config, mix.exs, private dependency, rebar3, rebar.config,
@@ -299,7 +299,7 @@ topics:
     repository, repository URL, public packages, public or private, visibility, merged repository,
     fetch key, publish key, fingerprint, public key, signed packages, external database,
     compared with hex.pm
-  configuration: >-
+  reference/configuration: >-
     settings, environment variables, config file, hexhub.toml, port, listen address, bind, reload,
     anonymous access, maximum package size, logo, branding, site name, theme, host name, base URL,
     require a key to download, private hub, log level, secrets from files, disable registration,
@@ -338,7 +338,7 @@ topics:
     share docs, docs missing, host docs, view docs, docs for older versions, docs access,
     docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
   package-rules#license-rules: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
-  limitations: >-
+  reference/limitations: >-
     unsupported, known issues, missing features, SAML, LDAP, encryption at rest, npm, PyPI,
     Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
     Go modules, Rust, container images, generic artifacts, passkeys, roadmap
@@ -386,10 +386,10 @@ topics:
     malware, supply chain attack, blocked by rule, 403 forbidden, block vulnerable versions, policy,
     exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
     pin versions, unblock, firewall for packages, compromised package, bad version, new packages
-  performance: >-
+  reference/performance: >-
     throughput, memory, CPU, slow, capacity, how many requests, scale, sizing
   contributing/benchmarks: load test, measurement method, requests per second
-  events: webhook payload, event types
+  reference/events: webhook payload, event types
   organizations#roles-and-permissions-rbac: >-
     access control, who can publish, restrict access, admin, administrator, maintainer,
     per-package access, key permissions, least privilege, 403 forbidden, not authorized,
@@ -403,7 +403,7 @@ topics:
     package usage, consumers, outdated dependencies, which packages depend on
   vulnerability-gate#software-bill-of-materials-sbom: >-
     CycloneDX, SPDX, export dependency list, Dependency-Track, license report
-  rate-limits: >-
+  reference/rate-limits: >-
     429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
     attempts, abuse, DDoS
   retention#removing-and-moving-packages: >-
@@ -444,7 +444,7 @@ topics:
     hexhub doctor, server errors, node does not start, unhealthy, not ready, 500, 502 bad gateway,
     503 service unavailable, crash, startup error, server down, internal server error,
     debug a problem, diagnostics, no quorum
-  operations/background-tasks: periodic jobs, scheduler, task failed
+  reference/background-tasks: periodic jobs, scheduler, task failed
   operations/backup: >-
     disaster recovery, scheduled backups, verify backup, test restore, passphrase, encrypted backup,
     data loss, lost server, new machine, export all data, restore failed, move to a new server,
@@ -455,7 +455,7 @@ topics:
     move to another machine, scale, how many nodes, single node to cluster, cluster port,
     cannot join, leader election, consistency, node down, availability zones, move to a new server,
     two nodes, maintenance mode, replication lag, out of sync
-  operations/ownership#copied-and-rolled-back-nodes: VM snapshot, volume snapshot, clone, diverged history, staging copy
+  reference/ownership#copied-and-rolled-back-nodes: VM snapshot, volume snapshot, clone, diverged history, staging copy
   operations/storage#data-growth-and-disk-usage: >-
     batches, database size, table growth, transaction limit, disk usage, disk space, sizing,
     capacity planning, growth per year, large data directory
@@ -493,8 +493,8 @@ topics:
     HTTPS_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home, telemetry,
     SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
     usage data
-  operations/member-settings: configuration drift, inherited settings, settings differ, mismatch between nodes
-  operations/ownership: takeover, claim, restore drill, stale copy, second writer
+  reference/member-settings: configuration drift, inherited settings, settings differ, mismatch between nodes
+  reference/ownership: takeover, claim, restore drill, stale copy, second writer
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
     cloud VM, Hetzner, DigitalOcean,
@@ -533,21 +533,8 @@ topics:
     changelog, breaking changes, schema migration, latest HexHub, skip versions, failed upgrade,
     backward compatibility, running version, check the version
 
-# Reference and specialist pages mention many terms in passing, so they rank below task pages,
-# whose weight is 1.
+# Guides have the weight 1, and rank first. A page's own weight overrides that of its directory.
 page_weights:
-  cli: 0.55
-  configuration: 0.85
-  performance: 0.8
-  events: 0.7
-  contributing/benchmarks: 0.6
-  operations/background-tasks: 0.7
-  operations/ownership: 0.9
-  operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: 0.75
-  contributing/protocol/README: 0.6
-  contributing/protocol/api: 0.6
-  contributing/protocol/docs-archives: 0.6
-  contributing/protocol/git: 0.6
-  contributing/protocol/mirror: 0.6
-  contributing/protocol/registry: 0.6
-  contributing/protocol/tarball: 0.6
+  reference: 0.8
+  reference/cli: 0.55
+  contributing: 0.6

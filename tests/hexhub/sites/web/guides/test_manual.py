@@ -71,7 +71,7 @@ async def test_released_urls_still_resolve(hub):
 
 
 async def test_the_api_page_lists_the_endpoints(hub):
-    for path in ("/help/api", "/help/manual/api"):
+    for path in ("/help/api", "/help/manual/reference/api"):
         assert "<code>/users/me</code>" in (await Browser(hub).get(path)).text
 
 
