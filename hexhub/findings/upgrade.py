@@ -20,7 +20,7 @@ class Action:
 
 
 # A check sets `Finding.action` to one of these keys. List only actions whose finding disappears
-# once they are done, and mark their rows in docs/operations/upgrade.md.
+# once they are done, and mark their rows in docs/reference/upgrade-notes.md.
 ACTIONS = {
     "mixed_versions": Action(__version__, "membership", "Upgrade the remaining members"),
     "differing_settings": Action("0.6.0", "membership", "Resolve the settings that differ"),

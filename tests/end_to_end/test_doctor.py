@@ -163,7 +163,10 @@ def test_client_script_prints_the_command_that_fixes_a_problem(
 def test_client_script_accepts_every_documented_setup(node: RunningNode, tmp_path: Path) -> None:
     """The partial setups, with real mix. test_complete_setup.py covers the complete one."""
     target = Target("HUB", "acme")
-    shown = re.findall(r"(?m)^mix hex\.repo add .*", (ROOT / "README.md").read_text())
+    shown = re.findall(
+        r"(?m)^mix hex\.repo add .*", (ROOT / "docs/operations/install.md").read_text()
+    )
+    assert shown
     shown += [
         render("mix-repository", target),
         "mix hex.config api_url HUB/api\nmix hex.repo add hexpm HUB/repo --fetch-public-key FINGERPRINT",

@@ -1,4 +1,4 @@
-"""The README's commands work verbatim for a new user with an empty environment.
+"""The commands of the README and the installation guide work verbatim in an empty environment.
 
 From a checkout, and from a built package in an empty folder. Libraries are those of the tests: an
 installation that fetches them is tried by hand, as it needs an index.
@@ -16,6 +16,7 @@ from pathlib import Path
 import click
 import pytest
 
+from tests.deploy.manual import blocks
 from tests.end_to_end.clean import Checkout, Machine
 from tests.end_to_end.mirror_settings import mirroring
 from tests.end_to_end.mix import mix_home, require_mix
@@ -27,8 +28,8 @@ from tests.support.source_registry import PEM, Registry
 from tests.support.wheel import build_wheel
 
 README = (ROOT / "README.md").read_text()
-START, MIRROR, PRIVATE, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
-INSTALL = (ROOT / "docs/operations/install.md").read_text()
+START, MIRROR, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
+(PRIVATE,) = blocks("operations/install.md", "Publish a first package from a script")
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
 

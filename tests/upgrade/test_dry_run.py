@@ -107,6 +107,15 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     assert remaining == {__version__} - SCHEMA_OF_RELEASE.keys()
 
 
+def test_actions_before_the_upgrade_are_marked_and_listed_first():
+    actions = [each for each in upgrade_preview.actions_after("0.6.0") if each.release == "0.7.0"]
+    is_before = [each.action.startswith("Before: ") for each in actions]
+    assert (is_before[0], is_before[-1]) == (True, False)
+    assert is_before == sorted(is_before, reverse=True)
+    assert actions[0].condition == "Any hub"
+    assert "If you use" not in {each.condition for each in actions}
+
+
 def test_a_release_may_require_no_action(tmp_path, monkeypatch):
     (page := tmp_path / "upgrade.md").write_text("# Upgrade\n\n## Upgrade to 9.0.0\n\nNo action.\n")
     monkeypatch.setattr(upgrade_preview, "PAGE", str(page))

@@ -25,11 +25,11 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
         message = f"actions may be missing, because these checks did not complete: {checks}"
         yield Finding("upgrade", "note", message, "run doctor again on a running, upgraded node")
     elif count := len(list_outstanding(found)):
-        fix = "complete them; docs/operations/upgrade.md also lists those that doctor cannot detect"
+        fix = "complete them; docs/reference/upgrade-notes.md also lists those that doctor cannot detect"
         yield Finding("upgrade", "note", f"outstanding actions: {count}", fix)
     elif applicable:
         scope = " in the hub's data" if options.is_remote else ""  # the settings were not read
-        limit = "docs/operations/upgrade.md lists those that doctor cannot detect"
+        limit = "docs/reference/upgrade-notes.md lists those that doctor cannot detect"
         yield Finding("upgrade", "ok", f"no outstanding action was detected{scope}; {limit}")
 
 

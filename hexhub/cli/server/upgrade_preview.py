@@ -35,14 +35,14 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.s3_client import check_extra
 
-PAGE = "operations/upgrade.md"
+PAGE = "reference/upgrade-notes.md"
 SHOWN_MAX = 50
 MEMBER_NOTE = "rules and releases that this member had not replicated were not checked"
 
 
 @dataclass(frozen=True)
 class RequiredAction:
-    """A row of a table on the upgrade page."""
+    """A row of a table in the upgrade notes."""
 
     release: str
     condition: str
@@ -112,11 +112,13 @@ def actions_after(installed: str) -> Iterator[RequiredAction]:
     page = (resources.files("hexhub") / "manual_pages" / PAGE).read_text("utf-8")
     page = re.sub(r"\[([^][]+)\]\([^()]+\)", r"\1", page).replace("**", "")
     for section in page.split("\n## "):
-        heading, *lines = section.splitlines()
+        heading = section.partition("\n")[0]
         release = heading.removeprefix("Upgrade to ")
         if release != heading and release_order(release) > release_order(installed):
-            table = [line.strip("| ").split(" | ") for line in lines if line[:2] == "| "]
-            yield from (RequiredAction(release, *row[:2]) for row in table[1:])
+            for table in re.findall(r"(?m)(?:^\|.*\n?)+", section):
+                head, _, *rows = (line.strip("| ").split(" | ") for line in table.splitlines())
+                prefix = "Before: " if head[1].startswith("Before") else ""
+                yield from (RequiredAction(release, row[0], prefix + row[1]) for row in rows)
 
 
 def _describe_migration(found: Plan) -> Iterator[str]:

@@ -18,7 +18,7 @@ from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.packages import package
 
-PAGE = Path(__file__).parents[3] / "docs/operations/upgrade.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/upgrade-notes.md"
 
 
 @pytest.fixture
