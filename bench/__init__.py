@@ -1,1 +1,1 @@
-"""Benchmarks with paired comparisons. `python -m bench.NAME` prints a table."""
+"""Benchmarks with paired comparisons. `python -m bench.SUBJECT.NAME` prints a table."""

@@ -21,28 +21,30 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from bench import nginx
+from bench.support import nginx
 
 HUB = "HUB"
 """Placeholder for the directory of the test hub, which is as large as hex.pm."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
-    ("Dependency installation", 600, "deps_get"),
-    ("Repeated requests", 600, "repeated_requests"),
-    ("Cached installs", 600, "cached_installs"),
-    ("Mirror waiting time", 900, "installs"),
-    ("Freshness headers", 600, "freshness"),
-    ("Uncached files", 600, "cold_miss --rounds 7"),
-    ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
-    ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
-    ("Object backfill", 900, "backfill"),
-    ("Read replicas", 600, "replicas"),
-    ("Git remotes", 300, "git"),
-    ("Allowed sources", 300, "sources"),
-    ("Startup and memory", 360, f"size {HUB}"),
-    ("Package export", 300, "package_export"),
-    ("Documentation search", 900, "docs_search"),
-    ("Data growth", 1800, "growth"),
+    ("Dependency installation", 600, "mirror.deps_get"),
+    ("Repeated requests", 600, "mirror.repeated_requests"),
+    ("Cached installs", 600, "mirror.cached_installs"),
+    ("Mirror waiting time", 900, "mirror.installs"),
+    ("Freshness headers", 600, "mirror.freshness"),
+    ("Uncached files", 600, "mirror.cold_miss --rounds 7"),
+    ("Read throughput", 1200, "serving.deployed --seconds 1 --rounds 5"),
+    ("Worker processes", 120, "serving.workers"),
+    ("Failover", 600, "replication.failover"),
+    ("Publishing", 240, "serving.publish --nodes 1 3 --seconds 4"),
+    ("Object backfill", 900, "replication.backfill"),
+    ("Read replicas", 600, "replication.replicas"),
+    ("Git remotes", 300, "serving.git"),
+    ("Allowed sources", 300, "mirror.sources"),
+    ("Startup and memory", 360, f"scale.size {HUB}"),
+    ("Package export", 300, "scale.package_export"),
+    ("Documentation search", 900, "serving.docs_search"),
+    ("Data growth", 1800, "scale.growth"),
 )
 """Heading in one of the pages, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
@@ -91,7 +93,7 @@ def main() -> None:
         hub = str((given.dir or Path(name) / "hub").absolute())
         sections = [each for each in SECTIONS if given.only in each[0]]
         if any(HUB in bench for _, _, bench in sections) and not Path(hub, "cluster").is_dir():
-            made, well = run(["load", hub, *HUB_SIZE], 300)
+            made, well = run(["support.load", hub, *HUB_SIZE], 300)
             print(made)
             if not well:
                 sys.exit("failed to generate the large test hub")

@@ -2,9 +2,9 @@
 
 import pytest
 
-from bench import growth
-from bench.growth_rows import CONSTANT, LINEAR, Row
-from bench.meter import Cost
+from bench.scale import growth
+from bench.scale.growth_rows import CONSTANT, LINEAR, Row
+from bench.support.meter import Cost
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-from bench import load
+from bench.support import load
 from hexhub.domain.catalog.registry import sorted_releases
 from hexhub.formats.packages.version import Version
 from hexhub.schema import PUBLIC, Package, Release

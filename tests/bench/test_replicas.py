@@ -8,7 +8,7 @@ import subprocess
 import sys
 from functools import partial
 
-from bench.delayed_link import NEAR, relay
+from bench.support.delayed_link import NEAR, relay
 from tests.support.node import ROOT
 
 
@@ -34,7 +34,15 @@ async def test_the_proxy_delivers_all_bytes_in_order_before_it_closes():
 
 def test_a_small_run_prints_its_tables():
     options = ["--rounds=1", "--seconds=0.5", "--samples=2", "--replicas=1"]
-    command = [sys.executable, "-m", "bench.replicas", "publish", "visible", "leader", *options]
+    command = [
+        sys.executable,
+        "-m",
+        "bench.replication.replicas",
+        "publish",
+        "visible",
+        "leader",
+        *options,
+    ]
     output = subprocess.check_output(command, cwd=ROOT, text=True)
     for row in ("| frozen |", "| publish through the replica | 2 |", "| per replica"):
         assert row in output

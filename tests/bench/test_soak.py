@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bench import soak
+from bench.serving import soak
 
 GROWTH_MB = 20
 GROWTH_DESCRIPTORS = 16
@@ -27,7 +27,7 @@ def test_memory_and_descriptors_stay_flat_under_load(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_cluster_serves_every_request_of_the_soak_mix():
-    command = [sys.executable, "-m", "bench.cluster_soak", "--minutes", "0.5"]
+    command = [sys.executable, "-m", "bench.replication.cluster_soak", "--minutes", "0.5"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
     assert "| n0 | n1 | n2 | r0 |" in result.stdout

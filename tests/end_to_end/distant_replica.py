@@ -14,7 +14,7 @@ from tests.support.polling import until
 class DistantReplica(MemberNode):
     """A replica of `cluster` with `delay` seconds in each direction. It is ready when created."""
 
-    program = ("-m", "bench.delayed_link")
+    program = ("-m", "bench.support.delayed_link")
 
     def __init__(self, cluster, delay, **settings):
         port = str(free_port())

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bench import nginx
+from bench.support import nginx
 from tests import programs
 from tests.end_to_end import hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy

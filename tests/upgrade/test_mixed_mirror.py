@@ -10,7 +10,7 @@ from http.server import ThreadingHTTPServer
 
 import pytest
 
-from bench import mock_upstream
+from bench.support import mock_upstream
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
 from tests.end_to_end.mirror_settings import mirroring

@@ -1,0 +1,1 @@
+"""Benchmarks of installs through the mirror."""

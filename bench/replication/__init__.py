@@ -1,0 +1,1 @@
+"""Benchmarks of the replicated store and of clusters."""

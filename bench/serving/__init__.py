@@ -1,0 +1,1 @@
+"""Benchmarks of reads, publishes and searches."""

@@ -1,0 +1,1 @@
+"""Nodes, peers, load generators and sample data for the benchmarks."""
