@@ -15,7 +15,7 @@ def commands_of(page, heading):
     return [private(textwrap.dedent(each)) for each in blocks(f"operations/{page}", heading)]
 
 
-def inline_command(heading, start, page="cluster.md"):
+def inline_command(heading, start, page="cluster-recovery.md"):
     return re.search(rf"`(\S*hexhub {start}.*?)`", read_page(page).partition(f"# {heading}\n")[2])[
         1
     ]

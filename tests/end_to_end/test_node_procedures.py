@@ -121,7 +121,7 @@ def test_the_documented_commands_replace_a_voter(site):
     """The old node is the leader."""
     old, *others = site.grow_to_three()
     new = site.start("hub4")
-    for arguments, before in site.commands("cluster.md", "Replace a voter"):
+    for arguments, before in site.commands("cluster-recovery.md", "Replace a voter"):
         (old if "on the old node" in before else new).command(*arguments)
     assert old.request("GET", "/tarballs/pine-1.0.0.tar").status == 503
     assert old.stop() == 0
@@ -132,7 +132,7 @@ def test_the_documented_commands_replace_a_dead_node(site):
     first, dead, third = site.grow_to_three()
     dead.kill()
     remove, serve, wait = (
-        site.command("cluster.md", "Replace a dead node", start)
+        site.command("cluster-recovery.md", "Replace a dead node", start)
         for start in ("cluster remove", "serve --join", "cluster status --wait")
     )
     third.command(*remove)

@@ -130,7 +130,9 @@ def test_a_replacement_serves_nothing_until_it_has_joined(site):
         node.launch()
     until(lambda: first.healthy_among(2), "a quorum")
 
-    _, _, target = manual_command(site, "cluster.md", "Replace a dead node", "serve --join")
+    _, _, target = manual_command(
+        site, "cluster-recovery.md", "Replace a dead node", "serve --join"
+    )
     third = site.start("hub3", CLUSTER_JOIN=target)
     until(lambda: "already exists" in third.try_command("cluster", "status").stdout, "the cause")
     assert statuses(third) == [503] * 3
