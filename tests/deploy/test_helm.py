@@ -224,8 +224,9 @@ def test_wrong_values_for_read_replicas_are_refused(run):
 
 
 def test_the_documented_values_render(render):
-    page = (ROOT / "docs/operations/kubernetes.md").read_text("utf-8")
-    examples = re.findall(r"```yaml\n(.+?)```", page, re.DOTALL)
+    pages = ("docs/operations/kubernetes.md", "docs/reference/kubernetes.md")
+    text = "".join((ROOT / page).read_text("utf-8") for page in pages)
+    examples = re.findall(r"```yaml\n(.+?)```", text, re.DOTALL)
     assert examples
     for values in examples:
         assert pod(render(values))

@@ -197,7 +197,7 @@ def test_helm_adopts_the_plain_manifests(namespace, tmp_path):
     secret.write_text(secret.read_text().replace('""', "a" * 64))
     namespace.run("kubectl", "apply", "-k", folder)
     (tmp_path / "values.yaml").write_text("url: https://hex.example.com")
-    (adopt,) = section("Move from the manifests to Helm")
+    (adopt,) = manual.blocks("reference/kubernetes.md", "Move from the manifests to Helm")
     if "--server-side" not in namespace.run("helm", "install", "--help"):
         adopt = adopt.replace(" --server-side=false", "")
     namespace.run("bash", "-ec", f"cd '{tmp_path}'; {adopt}")

@@ -135,7 +135,7 @@ def test_a_rotated_secret_outlives_a_rollback_to_an_older_chart(release, release
     release.helm("rollback", "1")
     assert release.root_secret() == retired
     heading = "Recover the root secret after a rollback"
-    (recover,) = manual.blocks("operations/kubernetes.md", heading)
+    (recover,) = manual.blocks("reference/kubernetes.md", heading)
     release.namespace.run("bash", "-eo", "pipefail", "-c", recover)
     assert release.mounted_secret() == NEW
     release.upgrade("--reuse-values")
