@@ -36,7 +36,7 @@ def test_expiring_tables_name_a_background_task():
 
 def test_the_manual_lists_the_tables_that_nothing_prunes():
     growing = {schema.of(table).name for table, _ in declared(Accumulates)}
-    assert growing == first_column("docs/operations/storage.md", "Tables that grow")
+    assert growing == first_column("docs/reference/storage.md", "Tables that grow")
 
 
 def test_rows_that_are_bounded_by_a_parent_are_deleted_with_it():
