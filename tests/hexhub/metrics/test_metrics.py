@@ -68,7 +68,7 @@ async def test_the_page_names_every_metric_with_its_type(tmp_path: Path) -> None
         text = await scraped(hub)
     there = dict(re.findall(r"^# TYPE (hexhub_\S+) (\w+)$", text, flags=re.M))
     there = {name: kind for name, kind in there.items() if not name.endswith("_created")}
-    page = (ROOT / "docs/monitoring/README.md").read_text()
+    page = (ROOT / "docs/reference/monitoring.md").read_text()
     listed = dict(re.findall(r"^\| `(hexhub_\w+)`[^|]*\| (\w+) \| .+ \|$", page, flags=re.M))
     parts = ("_backup_", "_storage_cache_", "_reader", "_mcp_")
     only_when_used = {name for name in listed if any(part in name for part in parts)}
