@@ -1,4 +1,4 @@
-"""The errors in docs/developers.md are what mix prints for the stated causes."""
+"""The errors in the developer and publishing guides are what mix prints for the stated causes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from tests.support.packages import mix_project, tarball
 
 pytestmark = pytest.mark.mix
 
-PAGE = (ROOT / "docs/developers.md").read_text("utf-8")
+GUIDES = ("docs/developers.md", "docs/publishing.md")
+PAGE = "".join((ROOT / guide).read_text("utf-8") for guide in GUIDES)
 
 
 @pytest.fixture(scope="module")

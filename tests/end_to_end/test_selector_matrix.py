@@ -1,6 +1,6 @@
 """The lines that a mix project commits, with and without a profile, in each way that mix starts.
 
-docs/clients.md lists the situations in which a selector does not apply.
+docs/reference/clients.md lists the situations in which a selector does not apply.
 """
 
 import pytest
