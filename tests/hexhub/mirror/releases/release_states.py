@@ -4,7 +4,7 @@ from pathlib import Path
 
 from tests.hexhub.formats.advisories.osv_records import advisory
 
-MANUAL = Path(__file__).parents[4] / "docs/mirror.md"
+MANUAL = Path(__file__).parents[4] / "docs/reference/mirror.md"
 VERSION, AGPL = "1.1.0", ["AGPL-3.0-only"]
 
 
