@@ -177,7 +177,7 @@ def test_every_table_and_setting_is_declared_once():
 
 
 def test_the_manual_lists_every_exclusion():
-    page = (ROOT / "docs/configuration-as-code.md").read_text().lower()
+    page = (ROOT / "docs/reference/configuration-as-code.md").read_text().lower()
     section = page.partition("### export exclusions")[2].partition("\n#")[0]
     labels = [*(each.label for each in REPORTED), *UNREPORTED]
     assert [label for label in labels if label.lower() not in section] == []

@@ -17,7 +17,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.mirroring import bundle
 from tests.hexhub.cli.command_tree import ALL
 
-PAGE = Path(__file__).resolve().parents[4] / "docs/operations/remote-administration.md"
+PAGE = Path(__file__).resolve().parents[4] / "docs/reference/remote-administration.md"
 ARGUMENTS = {
     "advisory import": "advisory.json",
     "audit verify": "input.json",
