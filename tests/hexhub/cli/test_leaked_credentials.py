@@ -22,6 +22,7 @@ from tests.support.issuer import issuing
 from tests.support.polling import eventually
 
 PAGE = Path(__file__).parents[3] / "docs/operations/leaked-credentials.md"
+REFERENCE = PAGE.parents[1] / "reference/leaked-credentials.md"
 STOLEN = "the attacker's password"
 
 
@@ -65,7 +66,8 @@ async def test_the_request_log_identifies_a_key_from_its_secret(tmp_path, monkey
             assert (await node("user", "suspend", "olaf")).code == 0
         elif state == "expired":
             node.hub.clock.ahead += timedelta(hours=2)
-        curl = re.search(r"^curl .+$", PAGE.read_text(), re.MULTILINE)[0].replace("SECRET", secret)
+        curl = re.search(r"^curl .+$", REFERENCE.read_text(), re.MULTILINE)[0]
+        curl = curl.replace("SECRET", secret)
         headers = dict(each.split(": ") for each in shlex.split(curl)[2::2])
         await node.hub.nobody.get(path, **headers)
         await eventually(lambda: any(each[0] == headers["X-Request-Id"] for each in records))
@@ -118,7 +120,7 @@ async def test_the_page_finds_every_download_and_change(tmp_path, monkeypatch, k
         request_log.RequestLog, "_add_through_logger", lambda _, record: records.append(record)
     )
     async with operated(tmp_path) as node, issuing() as issuer:
-        hub, page = node.hub, PAGE.read_text()
+        hub, page = node.hub, PAGE.read_text() + REFERENCE.read_text()
         olaf = await hub.user("olaf")
         await hub.organization("acme", olaf)
         leaked, innocent = await leak(node, issuer, kind)
