@@ -7,7 +7,7 @@ metadata:
 data:
   HEXHUB_URL: "https://hub.example.org"
   # IP addresses of the ingress controller. Any pod in this range that can reach the hub can claim
-  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/operations/kubernetes.md.
+  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/reference/kubernetes.md.
   BEHIND_PROXY: "10.0.0.0/8"
   CLUSTERING_ENABLED: "true"
   CLUSTER_EXPECT: "3"

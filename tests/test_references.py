@@ -6,12 +6,12 @@ import os
 import re
 import shutil
 import subprocess
-from collections import Counter
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
+
+from tests.support.headings import anchors
 
 ROOT = Path(__file__).resolve().parents[1]
 SOURCE = ("*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "Dockerfile")
@@ -27,19 +27,6 @@ def tracked(*patterns: str) -> list[Path]:
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "--", *patterns]
     found = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
     return [ROOT / name for name in found.splitlines() if (ROOT / name).is_file()]
-
-
-@cache
-def anchors(page: Path) -> frozenset[str]:
-    """The addresses of a page's headings, as GitHub makes them; the second of a name gets `-1`."""
-    text = re.sub(r"^```.*?^```", "", page.read_text("utf-8"), flags=re.M | re.S)
-    seen: Counter[str] = Counter()
-    found = set()
-    for title in re.findall(r"^#+ (.+?)\s*$", text, flags=re.M):
-        name = re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-")
-        found.add(f"{name}-{seen[name]}" if seen[name] else name)
-        seen[name] += 1
-    return frozenset(found)
 
 
 def missing(found: Iterator[tuple[Path, str | None]]) -> list[str]:

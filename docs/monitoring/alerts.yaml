@@ -16,7 +16,7 @@ groups:
         expr: sum by (namespace, hub) (hexhub_raft_is_leader{job="hexhub"}) < 1
         for: 30s
         labels: {severity: page}
-        annotations: {summary: "The cluster has no leader and rejects writes: see docs/operations/cluster.md#quorum-loss"}
+        annotations: {summary: "The cluster has no leader and rejects writes: see docs/operations/cluster-recovery.md#quorum-loss"}
       - alert: HexHubNoQuorumHere
         expr: >-
           hexhub_raft_has_quorum{job="hexhub"} == 0
@@ -40,7 +40,7 @@ groups:
           and on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/operations/read-replicas.md#disconnected-replicas"}
+        annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/reference/read-replicas.md#disconnected-replicas"}
       - alert: HexHubErrors
         expr: >-
           sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub",status=~"5.."}[5m]))
@@ -63,7 +63,7 @@ groups:
       - alert: HexHubTablesDiffer
         expr: hexhub_tables_differing_members{job="hexhub"} > 0
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/operations/storage-verification.md#members-with-different-rows"}
+        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/reference/storage-verification.md#members-with-different-rows"}
       - alert: HexHubTablesUnchecked
         expr: >-
           hexhub_tables_unchecked_members{job="hexhub"} > 0

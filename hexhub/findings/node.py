@@ -10,7 +10,7 @@ from hexhub.findings.finding import Finding
 HEALTH_LABELS = {"applied": "applied log index", "behind": "awaiting replication"}
 MANUAL = "see docs/operations/README.md"
 STORAGE_FIX = "check the storage's volume or bucket, and its settings"
-QUORUM_FIX = "start the other voters, or see docs/operations/cluster.md#quorum-loss"
+QUORUM_FIX = "start the other voters, or see docs/operations/cluster-recovery.md#quorum-loss"
 READINESS_FIXES = {
     "disk full": "free up space in the data directory",
     "disk read-only": "repair the data disk, and mount it writable",

@@ -10,7 +10,7 @@ from hexhub.storage.ownership import DETACHED_ADVICE, RESTORE_ADVICE, describe_e
 
 CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
-SHARE = "see docs/operations/storage.md#shared-storage-in-a-cluster"
+SHARE = "see docs/reference/storage.md#shared-storage-in-a-cluster"
 FREE = (
     "set HEXHUB_MIRROR_QUOTA and run `hexhub storage sweep --older-than 1`, or enlarge the volume"
 )

@@ -183,5 +183,5 @@ def _unwrap(root: bytes, name: str, wrapped: bytes) -> bytes:
             "SECRET_KEY_BASE to this hub's current root secret, or restore its `secret` file. "
             "After `secret rotate`, that is the new secret, which a rollback of the configuration "
             "can revert. For Helm, see "
-            "docs/operations/kubernetes.md#recover-the-root-secret-after-a-rollback."
+            "docs/reference/kubernetes.md#recover-the-root-secret-after-a-rollback."
         ) from None

@@ -156,7 +156,7 @@ def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_pat
 
 @pytest.mark.mix
 def test_a_ci_job_publishes_with_a_stored_key(admin, machine, private_release, tmp_path):
-    guide = admin.get("/help/manual/clients")
+    guide = admin.get("/help/manual/publishing")
     (script,) = yaml.safe_load(copy(guide, "GitLab CI"))["publish"]["script"]
     steps = yaml.safe_load(copy(guide, "GitHub Actions"))["jobs"]["publish"]["steps"]
     assert steps[-1]["run"].strip() == script

@@ -33,7 +33,7 @@ class Managed:
 
 @dataclass(frozen=True, slots=True)
 class Accumulates:
-    """Each `event` adds a row that nothing prunes. docs/operations/storage.md lists these."""
+    """Each `event` adds a row that nothing prunes. docs/reference/storage.md lists these."""
 
     event: str
 

@@ -2,7 +2,7 @@
 
 A name that is reserved, or was ever published in a local repository, is never requested upstream.
 The request would disclose the name, and the response could be an attacker's package.
-docs/mirror.md has the resulting table.
+docs/reference/mirror.md has the resulting table.
 """
 
 from __future__ import annotations

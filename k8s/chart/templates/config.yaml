@@ -8,7 +8,7 @@ metadata:
 data:
   HEXHUB_URL: {{ .Values.url | quote }}
   # IP addresses of the ingress controller. Any pod in this range that can reach the hub can claim
-  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/operations/kubernetes.md.
+  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/reference/kubernetes.md.
   BEHIND_PROXY: {{ .Values.behindProxy | quote }}
   CLUSTERING_ENABLED: "true"
   CLUSTER_EXPECT: {{ .Values.replicas | quote }}

@@ -87,7 +87,7 @@ HELP_TOPICS = {
     "/admin/sources": "allowed-sources",
     "/admin/kept": "mirror#disk-space",
     "/admin/rules": "package-rules",
-    "/admin/cluster": "operations/cluster#status-and-health",
+    "/admin/cluster": "operations/cluster#check-the-clusters-status",
     "/admin/storage": "operations/storage",
     "/admin/backups": "operations/backup",
     "/admin/notice": "email#announcements",

@@ -7,7 +7,7 @@ import yaml
 
 GUIDES = {
     "start": "developers",
-    "publishing": "developers",
+    "publishing": "publishing",
     "private": "organizations",
     "mirror": "mirror",
     "docs": "hosted-docs",
@@ -28,7 +28,7 @@ MOVED_PAGES = {
     "feeds": "webhooks#feeds-and-badges",
     "licenses": "package-rules#license-rules",
     "limitations": "reference/limitations",
-    "lockout-warnings": "accounts#lockout-warnings",
+    "lockout-warnings": "reference/accounts#lockout-warnings",
     "mirror-freshness": "mirror#mirror-freshness-and-polling",
     "operations/background-tasks": "reference/background-tasks",
     "operations/copies-and-rollbacks": "reference/ownership#copied-and-rolled-back-nodes",

@@ -1,1 +1,380 @@
-{}
+# The former anchors of each page, and their sections. Browsers send no anchor to the server, so the
+# page itself redirects.
+accounts:
+  account-settings: accounts#change-your-password-email-address-or-profile
+  limits: reference/accounts#session-limits
+  lockout-warnings: reference/accounts#lockout-warnings
+  manage-accounts: accounts#suspend-disable-or-delete-a-user
+allowed-sources:
+  api-keys-and-private-cas: reference/allowed-sources#api-keys-and-private-cas
+  external-downloads: reference/allowed-sources#external-downloads
+  git-edge-cases: reference/allowed-sources#git-edge-cases
+  limits: reference/allowed-sources#limits
+  network-rules: reference/allowed-sources#network-rules
+  requests-that-go-to-the-origin: reference/allowed-sources#requests-that-go-to-the-origin
+  stale-refs: reference/allowed-sources#stale-refs
+  verification-and-retention: reference/allowed-sources#verification-and-retention
+  your-own-insteadof-rules: reference/allowed-sources#your-own-insteadof-rules
+api-keys:
+  expired-and-revoked-keys: reference/api-keys#expired-and-revoked-keys
+  oauth-applications: reference/api-keys#oauth-applications
+  permissions: reference/api-keys#permissions
+  token-exchange: reference/api-keys#token-exchange
+approvals:
+  admission-checks: reference/approvals#admission-checks
+  approve-with-the-api-or-cli: reference/approvals#approve-with-the-api-or-cli
+  limits: reference/approvals#limits
+  manage-mappings: reference/approvals#manage-mappings
+  publish: approvals#publish-a-release-for-approval
+assistants:
+  protocol-and-limits: reference/assistants#protocol-and-limits
+  references-in-read_docs: reference/assistants#references-in-read_docs
+  tools: reference/assistants#tools
+audit-log:
+  hash-format: reference/audit-log#hash-format
+  limits: reference/audit-log#audit-log-limits
+clients:
+  client-setup-mix-rebar3-and-gleam: clients
+  comparison-of-repo-and-organization: reference/clients#comparison-of-repo-and-organization
+  dependabot: dependency-bots#dependabot
+  dependencies-between-private-packages: reference/clients#dependencies-between-private-packages
+  dev-containers-and-buildpacks: reference/clients#dev-containers-and-buildpacks
+  erlangmk: reference/clients#erlangmk
+  github-actions: publishing#github-actions
+  gitlab-ci: publishing#gitlab-ci
+  gleam: reference/gleam#use-the-hub-as-gleams-mirror
+  http-proxy: reference/clients#http-proxy
+  laptop: developers#set-up-your-laptop
+  limits-of-the-selector: reference/clients#limits-of-the-selector
+  managed-laptops: reference/clients#managed-laptops
+  mix: clients#repo-or-organization
+  nix: reference/clients#nix
+  public-packages: reference/clients#public-packages
+  publish-from-ci: publishing#publish-from-ci
+  rebar3-limitations: reference/clients#rebar3-limitations
+  reference: reference/clients#setup-script
+  remove-an-older-setup: reference/clients#remove-an-older-setup
+  renovate: dependency-bots#renovate
+  repository-order-in-rebar3: reference/clients#repository-order-in-rebar3
+  select-the-hub-in-a-project: developers#select-the-hub-in-a-project
+  selector-lines: reference/clients#selector-lines
+  setup-steps: reference/clients#setup-steps
+  sign-in-to-publish: reference/clients#sign-in-to-publish
+  third-party-repositories: reference/clients#third-party-repositories
+configuration-as-code:
+  boolean-parameters: reference/configuration-as-code#boolean-parameters
+  export-exclusions: reference/configuration-as-code#export-exclusions
+  issuers: reference/configuration-as-code#issuers
+  large-applies: reference/configuration-as-code#large-applies
+  limits: reference/configuration-as-code#limits
+  members: reference/configuration-as-code#members
+  remove-unmanaged-members-and-publishers: reference/configuration-as-code#remove-unmanaged-members-and-publishers
+  reserved-and-allowed-names: reference/configuration-as-code#reserved-and-allowed-names
+  superseded-content: reference/configuration-as-code#superseded-content
+  trusted-publishers: reference/configuration-as-code#trusted-publishers
+contributing/benchmarks:
+  other-benchmarks: contributing/benchmarks#run-the-benchmarks
+dependency-bots:
+  hubs-without-an-upstream: reference/dependency-bots#hubs-without-an-upstream
+  tested-versions: reference/dependency-bots#tested-versions
+developers:
+  dependencies-of-a-private-package: reference/clients#dependencies-of-a-private-package
+  developer-guide-fetch-and-publish-packages: developers
+  errors-when-publishing: publishing#errors-when-publishing
+  manage-owners: publishing#manage-owners
+  publish-a-package: publishing#publish-a-package
+  publish-an-open-source-library-to-hexpm: publishing#publish-an-open-source-library-to-hexpm
+  publish-with-an-api-key: publishing#publish-with-an-api-key
+  rebar3-and-gleam: clients#rebar3
+  retire-a-release: publishing#retire-a-release
+  revert-a-release: publishing#revert-a-release
+  set-up-ci: clients#ci
+  umbrella-projects: reference/clients#umbrella-projects
+download-history:
+  limits: reference/audit-log#download-history-limits
+  records: reference/audit-log#download-records
+  retention: download-history#change-the-retention-period
+  search-the-history: download-history#find-who-downloaded-a-release
+  visibility: reference/audit-log#download-visibility
+email:
+  delivery-and-retries: reference/notifications#email-delivery-and-retries
+gleam:
+  limits: reference/gleam#limits
+  lock-checks-downloads-and-retention: reference/gleam#lock-checks-downloads-and-retention
+hosted-docs:
+  access-to-private-documentation: reference/hosted-docs#access-to-private-documentation
+  images-and-guides-in-a-readme: reference/hosted-docs#images-and-guides-in-a-readme
+  isolation: reference/hosted-docs#isolation
+  links-between-packages: reference/hosted-docs#links-between-packages
+  search: search#find-a-function-module-or-guide
+mirror:
+  air-gap: air-gap#export-from-the-connected-hub
+  another-hexhub-as-the-upstream: reference/mirror#another-hexhub-as-the-upstream
+  cache-expiry: reference/mirror#cache-expiry
+  cache-expiry-and-retries: reference/mirror#cache-expiry-and-retries
+  central-rules-on-a-branch: reference/mirror#central-rules-on-a-branch
+  clusters: reference/mirror#clusters
+  custom-upstream: reference/mirror#custom-upstream
+  daily-traffic: reference/mirror#daily-traffic
+  deleted-packages: reference/mirror#deleted-packages
+  export-and-import: reference/mirror#export-and-import
+  hub-detection: reference/mirror#hub-detection
+  merged-repository-or-transparent-mirror: reference/mirror#merged-repository-or-transparent-mirror
+  name-conflicts: reference/mirror#name-conflicts
+  names-published-during-an-outage: reference/mirror#names-published-during-an-outage
+  outages-and-retries: mirror#build-during-a-hexpm-outage
+  partial-lists: reference/mirror#partial-lists
+  polling: reference/mirror#polling
+  prefetch: mirror#prefetch-a-lock-file
+  rejected-rollbacks: reference/mirror#rejected-rollbacks
+  releases-listed-offline: reference/mirror#releases-listed-offline
+  releases-removed-upstream: reference/mirror#releases-removed-upstream
+  retries-and-circuit-breakers: reference/mirror#retries-and-circuit-breakers
+  settings: mirror#pause-or-change-the-upstream
+  slow-downloads: reference/mirror#slow-downloads
+  slow-upstream: reference/mirror#slow-upstream
+  verification: reference/mirror#verification
+  which-package-is-served: reference/mirror#which-package-is-served
+  which-releases-are-served: reference/mirror#which-releases-are-served
+  withdrawn-advisories: reference/mirror#withdrawn-advisories
+monitoring/README:
+  metrics: reference/monitoring#metrics
+  not-reachable-by-other-voters: reference/monitoring#not-reachable-by-other-voters
+  request-ids: reference/monitoring#request-ids
+monitoring/overview:
+  when-checks-run: reference/monitoring#when-checks-run
+offboarding:
+  access-review: reference/accounts#access-review
+  effects: reference/accounts#offboarding-effects
+  limits: reference/accounts#offboarding-limits
+  notifications: reference/accounts#notifications
+  triggers: reference/accounts#offboarding-triggers
+operations/backup:
+  archive-files: reference/backup#archive-files
+  choose-a-backup-type: reference/backup#backup-types
+  cost: reference/backup#cost
+  exit-codes: reference/backup#exit-codes
+  failures: reference/backup#failures
+  how-backups-run: reference/backup#how-backups-run
+  missing-or-corrupt-objects: reference/backup#missing-or-corrupt-objects
+  nodes-that-formed-an-empty-hub: reference/backup#nodes-that-formed-an-empty-hub
+  ownership: reference/backup#ownership
+  restore-options: reference/backup#restore-options
+  restore-to-a-point-in-time: reference/backup#restore-to-a-point-in-time
+  retention: reference/backup#retention
+  tables-only-archives: reference/backup#tables-only-archives
+  undo-a-restore: reference/backup#undo-a-restore
+operations/cluster:
+  broken-members: reference/cluster#broken-members
+  cluster-settings: reference/cluster#cluster-settings
+  join-options: reference/cluster#join-options
+  lost-releases: reference/cluster#lost-releases
+  member-list: reference/cluster#member-list
+  membership-changes: reference/cluster#membership-changes
+  mixed-versions: reference/cluster#status-fields
+  move-a-node: operations/cluster-recovery#move-a-node
+  node-discovery: reference/cluster#node-discovery
+  quorum-loss: operations/cluster-recovery#quorum-loss
+  recover-from-permanent-quorum-loss: operations/cluster-recovery#recover-from-permanent-quorum-loss
+  replace-a-dead-node: operations/cluster-recovery#replace-a-dead-node
+  replace-a-node: operations/cluster-recovery#replace-a-node
+  replace-a-voter: operations/cluster-recovery#replace-a-voter
+  settings-that-the-installer-writes: reference/cluster#settings-that-the-installer-writes
+  status-and-health: operations/cluster#check-the-clusters-status
+operations/docker:
+  run-compose-behind-another-proxy: reference/reverse-proxy#run-compose-behind-another-proxy
+operations/install:
+  customize-the-unit: reference/install#customize-the-unit
+  environment-file: reference/install#environment-file
+  schema-and-upgrade-checks: reference/upgrade-notes#schema-and-upgrade-checks
+  systemd: reference/install#systemd
+  worker-processes: reference/install#worker-processes
+operations/kubernetes:
+  client-ip-addresses: reference/kubernetes#client-ip-addresses
+  configuration-as-code: reference/kubernetes#configuration-as-code
+  extra-volumes: reference/kubernetes#extra-volumes
+  helm-3-and-charts-before-040: reference/kubernetes#helm-3-and-charts-before-040
+  ingress-body-size: reference/kubernetes#ingress-body-size
+  ingress-controllers-and-gateway-api: reference/kubernetes#ingress-controllers-and-gateway-api
+  migrate-to-s3: reference/kubernetes#migrate-to-s3
+  move-from-the-manifests-to-helm: reference/kubernetes#move-from-the-manifests-to-helm
+  network-policy: reference/kubernetes#network-policy
+  older-charts: reference/kubernetes#older-charts
+  openshift-user-ids-and-dns-domain: reference/kubernetes#openshift-user-ids-and-dns-domain
+  prometheus-operator: reference/kubernetes#prometheus-operator
+  read-replicas: reference/kubernetes#read-replicas
+  recover-the-root-secret-after-a-rollback: reference/kubernetes#recover-the-root-secret-after-a-rollback
+  root-secret: reference/kubernetes#root-secret
+  s3-compatible-servers: reference/kubernetes#s3-compatible-servers
+  service-account-for-s3: reference/kubernetes#service-account-for-s3
+  the-latest-tag: reference/kubernetes#the-latest-tag
+operations/leaked-credentials:
+  identify-a-key-from-its-secret: reference/leaked-credentials#identify-a-key-from-its-secret
+  remove-a-vendors-release-from-projects: reference/leaked-credentials#remove-a-vendors-release-from-projects
+  search-by-credential-identity: reference/leaked-credentials#search-by-credential-identity
+operations/load-balancers:
+  haproxy: reference/load-balancers#haproxy
+  health-checks: reference/load-balancers#health-checks
+  host-names-and-dns: reference/load-balancers#host-names-and-dns
+  limits: reference/load-balancers#limits
+  nginx: reference/load-balancers#nginx
+  package-affinity: reference/load-balancers#package-affinity
+  routing-and-failover: reference/load-balancers#routing-and-failover
+  timeouts: reference/load-balancers#timeouts
+  uploads: reference/load-balancers#uploads
+operations/migration:
+  imported-releases: reference/migration#imported-releases
+operations/package-export:
+  security-facts: reference/package-export#security-facts
+operations/production:
+  compromised-root-ca: reference/reverse-proxy#compromised-root-ca
+operations/read-replicas:
+  disconnected-replicas: reference/read-replicas#disconnected-replicas
+  limits: reference/read-replicas#limits
+  monitoring: reference/read-replicas#monitoring
+  object-storage: reference/read-replicas#object-storage
+  reset-replicas-after-a-restore: reference/read-replicas#reset-replicas-after-a-restore
+operations/remote-administration:
+  automation: operations/remote-administration#run-commands-from-ci
+  command-availability: reference/remote-administration#command-availability
+  default-hub: reference/remote-administration#default-hub
+  http-headers: reference/remote-administration#http-headers
+  limits: reference/remote-administration#limits
+  revoked-access-during-a-job: reference/remote-administration#revoked-access-during-a-job
+  stored-credentials: reference/remote-administration#stored-credentials
+operations/reverse-proxy:
+  ssrf-protection: reference/reverse-proxy#ssrf-protection
+  use-a-sign-in-gateway: reference/reverse-proxy#use-a-sign-in-gateway
+operations/secret-rotation:
+  between-rotation-and-restart: reference/key-rotation#between-rotation-and-restart
+  downtime: reference/key-rotation#downtime-of-a-root-secret-rotation
+  repair-values-that-cannot-be-decrypted: reference/key-rotation#repair-values-that-cannot-be-decrypted
+operations/signing-key-rotation:
+  limits: reference/key-rotation#limits-of-a-signing-key-rotation
+  restore-an-earlier-backup: reference/key-rotation#restore-an-earlier-backup
+  verify-earlier-attestations: reference/key-rotation#verify-earlier-attestations
+operations/storage:
+  bucket-outages: reference/storage#bucket-outages
+  concurrent-changes: reference/storage#concurrent-changes
+  disk-read-only: reference/storage#disk-read-only
+  permission-and-io-errors: reference/storage#permission-and-io-errors
+  shared-storage-in-a-cluster: reference/storage#shared-storage-in-a-cluster
+  tables-that-grow: reference/storage#tables-that-grow
+  versioned-buckets: reference/storage#versioned-buckets
+operations/storage-verification:
+  automatic-checks: reference/storage-verification#automatic-checks
+  background-scrub: reference/storage-verification#background-scrub
+  claim-the-storage: reference/storage-verification#claim-the-storage
+  damaged-tables: reference/storage-verification#damaged-tables
+  failed-snapshot-transfers: reference/storage-verification#failed-snapshot-transfers
+  members-with-different-rows: reference/storage-verification#members-with-different-rows
+  safety-limit: reference/storage-verification#safety-limit
+operations/traefik:
+  limits: reference/load-balancers#traefik-limits
+operations/upgrade:
+  align-member-settings: reference/upgrade-notes#align-member-settings
+  changed-behavior-in-040: reference/upgrade-notes#upgrade-to-040
+  exposed-credentials: reference/upgrade-notes#exposed-credentials
+  replace-the-rebar3-setup: reference/upgrade-notes#replace-the-rebar3-setup
+  security-fixes-in-020: reference/upgrade-notes#upgrade-to-020
+  security-fixes-in-030: reference/upgrade-notes#upgrade-to-030
+  security-fixes-in-040: reference/upgrade-notes#upgrade-to-040
+  upgrade-from-an-early-build-of-010: reference/upgrade-notes#upgrade-from-an-early-build-of-010
+  upgrade-to-020: reference/upgrade-notes#upgrade-to-020
+  upgrade-to-030: reference/upgrade-notes#upgrade-to-030
+  upgrade-to-040: reference/upgrade-notes#upgrade-to-040
+  upgrade-to-050: reference/upgrade-notes#upgrade-to-050
+  upgrade-to-060: reference/upgrade-notes#upgrade-to-060
+  upgrade-to-070: reference/upgrade-notes#upgrade-to-070
+  upgrade-to-080: reference/upgrade-notes#upgrade-to-080
+organizations:
+  creating-a-key-with-another-credential: reference/organizations#creating-a-key-with-another-credential
+  derived-credentials: reference/organizations#derived-credentials
+  limits: reference/organizations#limits-of-derived-credentials
+  manage-members: organizations#add-or-remove-a-member
+  public-packages-of-an-organization: reference/organizations#public-packages-of-an-organization
+package-rules:
+  advisory-size-limits: reference/package-rules#advisory-size-limits
+  air-gapped-hubs: reference/package-rules#air-gapped-hubs
+  blocked-releases: reference/package-rules#blocked-releases
+  choose-a-mechanism: reference/package-rules#choose-a-mechanism
+  correct-extend-or-withdraw-an-advisory: reference/package-rules#correct-extend-or-withdraw-an-advisory
+  create-a-policy: reference/package-rules#create-a-policy
+  evaluation: reference/package-rules#license-evaluation
+  how-records-are-read: reference/package-rules#how-records-are-read
+  license-source: reference/package-rules#license-source
+  names-and-warnings: reference/package-rules#names-and-warnings
+  overrides: reference/package-rules#overrides
+  package-rules: package-rules#set-a-cooldown-or-another-package-rule
+  package-urls: reference/package-rules#package-urls
+  precedence: reference/package-rules#precedence
+  reasons: reference/package-rules#reasons
+  scope: reference/package-rules#scope
+reference/ownership:
+  restore-drills: operations/restore-drill#run-a-restore-drill
+  staging-hubs: operations/restore-drill#create-a-staging-hub
+retention:
+  api: reference/retention#retention-api
+  limits: reference/retention#retention-runs
+  package-settings-and-data: reference/retention#package-settings-and-data
+  protected-releases: reference/retention#protected-releases
+  set-a-policy: retention#delete-old-releases-with-a-policy
+search:
+  limits: reference/search#limits
+secret-scanning:
+  choose-a-mode: secret-scanning#block-releases-that-contain-secrets
+  detection-rules: reference/secret-scanning#detection-rules
+  limits: reference/secret-scanning#limits
+sso:
+  account-matching: reference/sso#account-matching
+  accounts-and-linking: reference/sso#accounts-and-linking
+  accounts-from-before-sso: reference/sso#accounts-from-before-sso
+  back-channel-logout: reference/sso#back-channel-logout
+  change-the-issuer-url: reference/sso#change-the-issuer-url
+  deleted-accounts: reference/sso#deleted-accounts
+  deprovisioning: reference/sso#deprovisioning
+  email-addresses-and-password-resets: reference/sso#email-addresses-and-password-resets
+  group-mapping: sso#map-groups-to-roles
+  groups: reference/sso#groups
+  groups-of-unknown-origin: reference/sso#groups-of-unknown-origin
+  limits: reference/sso#scim-limits
+  re-checks: reference/sso#re-checks
+  releases-before-050: reference/sso#accounts-of-deleted-scim-users
+  replace-the-provider: reference/sso#replace-the-provider
+  required-group: sso#restrict-sign-in-to-a-group
+  suspension: reference/sso#suspension
+trusted-publishing:
+  claim-matching: reference/trusted-publishing#claim-matching
+  job-permissions: reference/trusted-publishing#job-permissions
+  other-ci-systems: reference/trusted-publishing#other-ci-systems
+  provenance: reference/trusted-publishing#provenance
+  trigger-events: reference/trusted-publishing#trigger-events
+upstream-signing:
+  change-an-upstreams-public-key: reference/upstream-signing#change-an-upstreams-public-key
+  check-the-newest-clients-against-hexpm: reference/upstream-signing#check-the-newest-clients-against-hexpm
+  import-unsigned-files: reference/upstream-signing#import-unsigned-files
+  key-lists-and-freshness-headers: reference/upstream-signing#key-lists-and-freshness-headers
+  upstream-signing: upstream-signing
+vendor-repositories:
+  caching-prefetch-and-air-gap: reference/vendor-repositories#caching-prefetch-and-air-gap
+  hubyaml: reference/vendor-repositories#hubyaml
+  limits: reference/vendor-repositories#limits
+  name-privacy: reference/vendor-repositories#name-privacy
+  update-an-older-profile: reference/vendor-repositories#update-an-older-profile
+vulnerability-gate:
+  alerts: reference/vulnerability-gate#alerts
+  dependencies-that-are-not-checked: reference/vulnerability-gate#dependencies-that-are-not-checked
+  findings: reference/vulnerability-gate#findings
+  limits: reference/vulnerability-gate#limits
+  outcomes: reference/vulnerability-gate#outcomes
+  parameters: reference/vulnerability-gate#parameters
+  private-packages: reference/vulnerability-gate#private-packages
+  release-status: reference/vulnerability-gate#release-status
+  retention: reference/vulnerability-gate#retention
+  unknown-facts: reference/vulnerability-gate#unknown-facts
+webhooks:
+  allowed-destinations: reference/notifications#allowed-destinations
+  commands: webhooks#send-events-to-your-own-endpoint
+  events: reference/notifications#event-filters
+  payload: reference/notifications#payload
+  retries-and-delivery-history: reference/notifications#webhook-retries

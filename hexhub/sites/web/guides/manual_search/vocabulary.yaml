@@ -268,10 +268,9 @@ topics:
     list packages, list versions, latest version, Authorization header
   api-keys: >-
     create API key, generate key, organization key, CI key, personal key, read-only key, revoke key,
-    rotate key, key expiry, expired key, invalid API key, scoped key, 401 unauthorized,
-    authentication failed, OAuth application, token exchange, list keys, delete key,
-    key for one package, publish key, fetch key, last used, shared key, key permissions,
-    key storage, hashed keys, CI key permissions
+    rotate key, key expiry, expired key, scoped key, 401 unauthorized, authentication failed,
+    list keys, delete key, key for one package, publish key, fetch key, last used, shared key,
+    key permissions, key storage, hashed keys, CI key permissions
   approvals: >-
     approve, review before publishing, reviewer, staged release, staging, pending release,
     waits for approval, reject, promote, manual gate, separation of duties
@@ -286,14 +285,11 @@ topics:
   clients: >-
     configure mix, point mix at the hub, add repository, mix hex.repo add,
     mix hex.organization auth, mix hex.config, mix.exs, private dependency, rebar3, rebar.config,
-    hex.config, npmrc, Dockerfile, Docker build secret, CI, Renovate, Dependabot, private CA,
-    certificate authority, public key, fingerprint, laptop, replace hex.pm, client errors,
-    publish from CI, CI authentication, GitHub Actions, GitLab CI, rebar3 publish, rebar3_hex,
-    rebar3 errors, Erlang.mk, HEX_API_KEY, HEX_API_URL, store credentials, client configuration,
-    return to hex.pm, multiple repositories, default repository, public packages, Nix, Heroku,
-    Fly.io, buildpack, non-interactive, dependency update bot, trust certificate, doctor client,
-    transitive dependencies, publishing to hex.pm by accident, hex.pm organization, CI setup,
-    multi-stage build, still fetches from hex.pm
+    hex.config, npmrc, Dockerfile, Docker build secret, CI, private CA, certificate authority,
+    public key, fingerprint, replace hex.pm, client errors, CI authentication, GitHub Actions,
+    GitLab CI, rebar3 publish, rebar3_hex, rebar3 errors, store credentials, client configuration,
+    return to hex.pm, multiple repositories, default repository, Fly.io, trust certificate,
+    doctor client, hex.pm organization, CI setup, multi-stage build, still fetches from hex.pm
   concepts: >-
     overview, introduction, glossary, terminology, architecture, diagram, difference, organization,
     repository, repository URL, public packages, public or private, visibility, merged repository,
@@ -307,67 +303,55 @@ topics:
   configuration-as-code: >-
     declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
     drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
-  package-rules#dependency-policies: mix hex.policy, organization policy, client-side policy, overrides
+  package-rules#dependency-policies: organization policy, client-side policy
   developers: >-
-    getting started, quick start, publish a package, first package, new version, mix hex.publish,
-    fetch a private package, install a package, add a dependency, mix.exs, mix deps.get,
-    Mix.install, Livebook, umbrella, retire, mix hex.retire, revert, delete release, replace,
-    overwrite, prerelease, version number, publish docs, update docs, docs missing, owner,
-    add maintainer, transfer package, mix hex.owner, download counts, download statistics,
-    compare versions, diff, package page, browse packages, search packages, package metadata,
-    package files, onboarding, client errors, publishing failed, package not found,
-    unknown repository, checksum mismatch, invalid API key, authentication failed,
+    getting started, quick start, fetch a private package, install a package, add a dependency,
+    mix.exs, mix deps.get, Livebook, download counts, download statistics, compare versions, diff,
+    package page, browse packages, search packages, package files, onboarding, client errors,
+    package not found, unknown repository, checksum mismatch, authentication failed,
     connection refused, timeout, certificate error, 401 unauthorized, 403 forbidden, 404 not found,
-    422 validation error, too large, reverse dependencies, browse source code, package changelog,
-    semantic versioning, SemVer, mix hex.build, mix hex.outdated, mix hex.info, mix hex.search,
-    version solving failed, dependency resolution failed, web UI, publish,
-    published to hex.pm by accident, version already exists, exclude files, remove owner,
-    remove docs, make a package private
+    reverse dependencies, browse source code, package changelog, version solving failed,
+    dependency resolution failed, web UI, laptop, publishing to hex.pm by accident
   email: >-
     SMTP, send email, email not sent, email not arriving, notifications, sender address, relay,
     unsubscribe, SES, email not verified, verify email address, verification link, invitation email,
     password reset email, test email, spam, Gmail, notification preferences
-  webhooks#feeds-and-badges: RSS, Atom, subscribe, follow a package, README badge, version badge, shields
-  plain-setup: >-
-    without the script, no setup script, without a profile, manual setup, publish guard
+  webhooks#feeds-and-badges: >-
+    RSS, Atom, subscribe, follow a package, README badge, version badge, shields
+  plain-setup: without the script, no setup script, without a profile, manual setup, publish guard
   gleam: >-
-    gleam publish, gleam add, gleam.toml, manifest.toml, Git dependency, netrc, Gleam errors,
-    upload tarball with curl
+    gleam publish, gleam.toml, manifest.toml, Git dependency, Gleam errors, upload tarball with curl
   hosted-docs: >-
-    docs, HexDocs, ExDoc, private docs, read docs, docs URL, docs domain, DOCS_HOST,
-    share docs, docs missing, host docs, view docs, docs for older versions, docs access,
-    docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
-  package-rules#license-rules: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
+    docs, HexDocs, ExDoc, private docs, read docs, docs URL, share docs, docs missing, host docs,
+    view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc
+  package-rules#license-rules: >-
+    license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
   reference/limitations: >-
     unsupported, known issues, missing features, SAML, LDAP, encryption at rest, npm, PyPI,
     Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
     Go modules, Rust, container images, generic artifacts, passkeys, roadmap
-  accounts#lockout-warnings: save anyway, confirmation
   mirror: >-
-    cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, air gap, offline, prefetch,
+    cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, offline, prefetch,
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
-    firewall, export bundle, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror,
-    custom upstream, lock file, public packages, another registry, chain, branch office,
-    full mirror, removed from hex.pm, left-pad,
-    patched package, faster builds, without internet, bandwidth, verify upstream packages,
-    purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
+    firewall, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror, lock file,
+    public packages, full mirror, patched package, faster builds, without internet, purge cache,
+    install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
-  upstream-signing: Hex 2.8, bad signature, key lists, freshness header, RSA cutoff, trust TLS, emSign
-  air-gap: air gap, offline hub, sneakernet, isolated network
+  upstream-signing: Hex 2.8, bad signature, RSA cutoff, trust TLS, emSign
+  air-gap: air gap, offline hub, sneakernet, isolated network, export bundle
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
-    dart_sass, Phoenix assets, insteadOf, force push, deleted repository
+    dart_sass, Phoenix assets
   vendor-repositories: >-
     Oban Pro, paid packages, commercial packages, third-party repository, multiple upstreams,
     second upstream, license key, expired license, mirror a hex.pm organization
   mirror#mirror-freshness-and-polling: >-
-    cache expiry, cache lifetime, TTL, stale cache, refresh, sync interval,
-    new hex.pm release not showing, delay, how often, how long, outdated, upstream outage,
-    upstream timeout, retries, bandwidth, latest version missing, force refresh, cache invalidation,
-    sync with hex.pm, slow upstream, cached packages kept
+    stale cache, refresh, sync interval, new hex.pm release not showing, delay, how often, how long,
+    outdated, upstream outage, latest version missing, force refresh, cache invalidation,
+    sync with hex.pm, cached packages kept
   monitoring/README: >-
     Prometheus, metrics, Grafana dashboard, alerts, health check, probes, logs, logging, log level,
-    log format, JSON logs, access log, request ID, OpenTelemetry, tracing, scrape, ship logs, Loki,
+    log format, JSON logs, access log, OpenTelemetry, tracing, scrape, ship logs, Loki,
     Elasticsearch, syslog, Sentry, log file, log rotation, status endpoint, statistics,
     what to monitor
   monitoring/overview: >-
@@ -386,8 +370,7 @@ topics:
     malware, supply chain attack, blocked by rule, 403 forbidden, block vulnerable versions, policy,
     exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
     pin versions, unblock, firewall for packages, compromised package, bad version, new packages
-  reference/performance: >-
-    throughput, memory, CPU, slow, capacity, how many requests, scale, sizing
+  reference/performance: throughput, memory, CPU, slow, capacity, how many requests, scale, sizing
   contributing/benchmarks: load test, measurement method, requests per second
   reference/events: webhook payload, event types
   organizations#roles-and-permissions-rbac: >-
@@ -398,14 +381,13 @@ topics:
     grant administrator role, who can delete, access to a single package
   vulnerability-gate#projects-and-sboms: >-
     upload lock file, which applications use a package, reverse dependencies,
-    affected by vulnerability, impact, inventory, alerts, track dependencies,
-    vulnerability alerts, new vulnerabilities,
-    package usage, consumers, outdated dependencies, which packages depend on
+    affected by vulnerability, impact, inventory, alerts, track dependencies, vulnerability alerts,
+    new vulnerabilities, package usage, consumers, outdated dependencies, which packages depend on
   vulnerability-gate#software-bill-of-materials-sbom: >-
     CycloneDX, SPDX, export dependency list, Dependency-Track, license report
   reference/rate-limits: >-
-    429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
-    attempts, abuse, DDoS
+    429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR,
+    failed sign-in attempts, abuse, DDoS
   retention#removing-and-moving-packages: >-
     delete package, delete release, permanently, delete organization, move package, rename package,
     promote, takedown, transfer to another organization, hard delete, remove sensitive release,
@@ -416,7 +398,7 @@ topics:
   sso#scim-provisioning: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
     automatic accounts, bulk create users
-  search: search docs, find function, find package, dependency docs, search index
+  search: search docs, find function, find package, dependency docs
   secret-scanning: >-
     scan packages for secrets, detect credentials, password in a package, hardcoded, false positive,
     exempt files, gitleaks, TruffleHog, published a secret, key in a package, AWS key,
@@ -428,17 +410,15 @@ topics:
     just-in-time provisioning
   trusted-publishing: >-
     publish from CI, GitHub Actions, GitLab CI, Forgejo, OIDC, keyless, tokenless,
-    without a stored secret, short-lived, workload identity, id-token, provenance, attestation,
-    SLSA, Sigstore, signed packages, publish on tag, automatic publishing, release workflow,
-    without an API key, CI identity, supply chain integrity, verify origin, audience, invalid_grant,
-    cosign, sign packages
+    without a stored secret, short-lived, workload identity, id-token, publish on tag,
+    automatic publishing, release workflow, without an API key, CI identity, audience, invalid_grant
   vulnerability-gate: >-
     scan dependencies, vulnerability scanning, security check, audit dependencies, fail the build,
     check lock file, SARIF, severity, accept an advisory, mix_audit, vulnerable dependencies,
     known vulnerabilities, CVE, code scanning, ignore CVE, vulnerability check in CI
   webhooks: >-
     Slack, Microsoft Teams, Discord, Mattermost, chat, notification of new releases, events,
-    trigger a build, subscribe, HMAC, payload, trigger CI, notify on publish, webhook signature,
+    trigger a build, subscribe, HMAC, trigger CI, notify on publish, webhook signature,
     delivery failed, integration, Google Chat, Zapier
   operations/README: >-
     hexhub doctor, server errors, node does not start, unhealthy, not ready, 500, 502 bad gateway,
@@ -450,19 +430,18 @@ topics:
     data loss, lost server, new machine, export all data, restore failed, move to a new server,
     snapshot, backup retention, backup contents, online backup, hot backup, export all packages
   operations/cluster: >-
-    cluster, three nodes, add node, join, remove node, replace node, node failure, dead node,
-    quorum, Raft, leader, replication, rolling restart, drain, maintenance, discovery,
-    move to another machine, scale, how many nodes, single node to cluster, cluster port,
-    cannot join, leader election, consistency, node down, availability zones, move to a new server,
-    two nodes, maintenance mode, replication lag, out of sync
-  reference/ownership#copied-and-rolled-back-nodes: VM snapshot, volume snapshot, clone, diverged history, staging copy
+    cluster, three nodes, add node, join, remove node, Raft, leader, replication, rolling restart,
+    drain, maintenance, scale, how many nodes, single node to cluster, cannot join, leader election,
+    consistency, availability zones, two nodes, maintenance mode
+  reference/ownership#copied-and-rolled-back-nodes: >-
+    VM snapshot, volume snapshot, clone, diverged history, staging copy
   operations/storage#data-growth-and-disk-usage: >-
-    batches, database size, table growth, transaction limit, disk usage, disk space, sizing,
-    capacity planning, growth per year, large data directory
+    database size, disk usage, disk space, sizing, capacity planning, large data directory
   operations/docker: >-
     Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, demo,
     persistent data, read-only file system
-  operations/storage-verification#garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
+  operations/storage-verification#garbage-collection: >-
+    GC, sweep, reclaim disk space, unreferenced objects, orphaned files
   operations/install: >-
     quick start, system requirements, install the CLI, pip, pipx, uv, systemd service, Linux, macOS,
     Windows, ARM, Python version, data directory, database, first administrator, run locally,
@@ -473,15 +452,12 @@ topics:
     stop the server
   operations/kubernetes: >-
     Helm chart, values, kubectl, Kustomize, pod, StatefulSet, ingress, PVC, Argo CD, Flux,
-    OpenShift, IRSA, persistent volume, storage class, kubelet, CrashLoopBackOff, helm install
+    persistent volume, storage class, kubelet, CrashLoopBackOff, helm install
   operations/leaked-credentials: >-
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
     key in Git, key in a public repository, key in logs, stolen laptop, malicious release
-  operations/load-balancers: >-
-    HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
-    could not resolve address, host not found in upstream
+  operations/load-balancers: HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway
   operations/traefik: Traefik, retry middleware, file provider
-  mirror#slow-downloads: large tarball, slow link, HEX_HTTP_TIMEOUT, download times out
   operations/package-export: >-
     static registry, leave HexHub, uninstall, vendor lock-in, exit strategy, take packages with us
   operations/migration: >-
@@ -491,16 +467,17 @@ topics:
     Git dependencies, GitHub Packages
   operations/reverse-proxy#outbound-proxy-and-custom-ca: >-
     HTTPS_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home, telemetry,
-    SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
+    behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
     usage data
-  reference/member-settings: configuration drift, inherited settings, settings differ, mismatch between nodes
-  reference/ownership: takeover, claim, restore drill, stale copy, second writer
+  reference/member-settings: >-
+    configuration drift, inherited settings, settings differ, mismatch between nodes
+  reference/ownership: takeover, claim, stale copy, second writer
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
-    cloud VM, Hetzner, DigitalOcean,
-    getting started, initial setup, first administrator, administrator account, essential settings,
-    set up the hub, anonymous access, onboard a team, private hub, require a key to download,
-    recommended setup, small team, admin UI, admin panel, administration pages
+    cloud VM, Hetzner, DigitalOcean, getting started, initial setup, first administrator,
+    administrator account, essential settings, set up the hub, anonymous access, onboard a team,
+    private hub, require a key to download, recommended setup, small team, admin UI, admin panel,
+    administration pages
   operations/production#production-checklist: >-
     hardening, security, secure, best practices, go live, production ready, going live,
     secure by default, expose to the internet, security review, threat model
@@ -509,32 +486,79 @@ topics:
     latency, scale reads, standby, multiple regions, multiple data centers, multiple sites,
     close to CI, secondary, read-only node, distributed team
   operations/remote-administration: hexhub login, CLI from a laptop, without SSH, remotely
-  operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: job attach, long-running, select a node
+  operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: >-
+    job attach, long-running, select a node
   operations/reverse-proxy: >-
     HTTPS, certificate, renew certificate, nginx, Caddy, HAProxy, behind a proxy, X-Forwarded-For,
     public URL, host name, subpath, path prefix, expose, plain HTTP, loopback, mTLS,
     change host name, custom domain, 413, body size, port 443, client IP address,
     wrong URL in links, listens on localhost, mixed content, Let's Encrypt
-  operations/backup#incremental-backups-to-s3: off-site backup, point-in-time restore, PITR, continuous backup, bucket
+  operations/backup#incremental-backups-to-s3: off-site backup, continuous backup, bucket
   operations/secret-rotation: SECRET_KEY_BASE, master key, encryption key
   operations/signing-key-rotation: >-
     registry signature, new public key, fingerprint changed, could not verify authenticity, RSA,
     private key
   operations/storage: >-
     bucket, MinIO, AWS, IAM, where packages are stored, storage backend, quota, disk full,
-    free disk space, CDN, compact, where files are stored, storage location, storage limit,
+    free disk space, compact, where files are stored, storage location, storage limit,
     limit space per organization, move to S3, encryption at rest, KMS, S3 errors, AccessDenied,
-    NoSuchBucket, SignatureDoesNotMatch, botocore, presigned URL, local disk, S3 outage, CloudFront,
-    uploaded files, tarball location
-  operations/storage-verification: corrupt tarball, missing objects, damaged files, scrub, integrity
+    NoSuchBucket, SignatureDoesNotMatch, botocore, local disk, uploaded files, tarball location
+  operations/storage-verification: corrupt tarball, missing objects, damaged files, integrity
   operations/storage-verification#table-integrity: corrupt database, damaged tables, LMDB, rebuild
   operations/upgrade: >-
-    update the hub, new HexHub version, roll back, downgrade, without downtime, release notes,
-    changelog, breaking changes, schema migration, latest HexHub, skip versions, failed upgrade,
-    backward compatibility, running version, check the version
+    update the hub, new HexHub version, roll back, downgrade, without downtime, schema migration,
+    latest HexHub, skip versions, failed upgrade, backward compatibility, running version,
+    check the version
+  publishing: >-
+    publish a package, first package, new version, mix hex.publish, retire, mix hex.retire, revert,
+    delete release, replace, overwrite, prerelease, version number, publish docs, update docs,
+    docs missing, owner, add maintainer, transfer package, mix hex.owner, package metadata,
+    publishing failed, invalid API key, 422 validation error, too large, semantic versioning,
+    SemVer, mix hex.build, publish, published to hex.pm by accident, version already exists,
+    exclude files, remove owner, remove docs, make a package private, publish from CI, HEX_API_KEY,
+    HEX_API_URL
+  reference/clients: >-
+    Mix.install, umbrella, mix hex.outdated, mix hex.info, mix hex.search, Erlang.mk, Nix, Heroku,
+    buildpack, public packages, non-interactive, transitive dependencies
+  dependency-bots: Renovate, Dependabot, dependency update bot
+  reference/gleam: netrc, gleam add
+  reference/hosted-docs: docs domain, DOCS_HOST, custom domain, docs subdomain
+  reference/search: search index
+  reference/trusted-publishing: >-
+    provenance, attestation, SLSA, Sigstore, signed packages, supply chain integrity, verify origin,
+    cosign, sign packages
+  reference/mirror: >-
+    custom upstream, another registry, chain, branch office, removed from hex.pm, left-pad,
+    bandwidth, verify upstream packages
+  reference/mirror#cache-expiry-and-retries: >-
+    cache expiry, cache lifetime, TTL, upstream timeout, retries, bandwidth, slow upstream
+  reference/mirror#slow-downloads: large tarball, slow link, HEX_HTTP_TIMEOUT, download times out
+  reference/upstream-signing: key lists, freshness header
+  reference/allowed-sources: insteadOf, force push, deleted repository
+  reference/package-rules#create-a-policy: mix hex.policy, overrides
+  reference/accounts#lockout-warnings: save anyway, confirmation
+  reference/api-keys: OAuth application, token exchange, invalid API key
+  reference/notifications: payload
+  reference/monitoring: request ID
+  operations/cluster-recovery: >-
+    replace node, node failure, dead node, quorum, move to another machine, node down,
+    move to a new server
+  reference/cluster: discovery, cluster port, replication lag, out of sync
+  reference/storage: >-
+    batches, table growth, transaction limit, growth per year, presigned URL, S3 outage, CDN,
+    CloudFront
+  reference/kubernetes: OpenShift, IRSA
+  reference/load-balancers: >-
+    504 gateway timeout, could not resolve address, host not found in upstream
+  reference/reverse-proxy: SSRF
+  operations/restore-drill: restore drill
+  reference/backup: point-in-time restore, PITR
+  reference/storage-verification: scrub
+  reference/upgrade-notes: release notes, changelog, breaking changes
 
 # Guides have the weight 1, and rank first. A page's own weight overrides that of its directory.
 page_weights:
   reference: 0.8
   reference/cli: 0.55
+  reference/upgrade-notes: 1  # its sections already have a lower weight
   contributing: 0.6

@@ -63,7 +63,7 @@ async def signed_in(hub):
 
 
 async def test_publish_commands_default_to_a_private_repository(hub):
-    paths = ("/", "/help/start", "/help/publishing", "/help/docs")
+    paths = ("/", "/help/publishing", "/help/docs")
     for browser, organization, pages in (
         (Browser(hub), "ORGANIZATION", paths),
         (await signed_in(hub), "zeta", (*paths, "/setup", "/orgs/zeta")),

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from hexhub.sites.web.admin.pipeline import HELP_TOPICS, SECTIONS
 from hexhub.sites.web.guides import hub_snippets, manual
-from hexhub.sites.web.guides.manual_urls import MOVED_PAGES
+from hexhub.sites.web.guides.manual_urls import MOVED_PAGES, moved_sections
 from tests.hexhub.browser import Browser
+from tests.support.headings import anchors
 
 
 async def test_every_admin_page_has_a_topic():
@@ -70,6 +71,33 @@ async def test_released_urls_still_resolve(hub):
         assert hub.hub.url in commands(response), guide
 
 
+async def test_a_redirect_retains_the_selected_repository(hub):
+    response = await Browser(hub).get("/help/manual/api?repository=hexpm")
+    assert response.location == "/help/manual/reference/api?repository=hexpm"
+
+
+async def test_a_former_anchor_links_to_its_section(hub):
+    for name, sections in moved_sections().items():
+        text = (await hub.nobody.get(f"/help/manual/{name}")).body.decode()
+        assert dict(re.findall(r'"moved" id="(.+?)".+?"/help/manual/(.+?)"', text)) == sections
+        assert not sections.keys() & anchors(manual.DIRECTORY / f"{name}.md"), name
+        for target in sections.values():
+            page, _, anchor = target.partition("#")
+            assert anchor in {"", *anchors(manual.DIRECTORY / f"{page}.md")}, target
+
+
+def test_guides_are_short():
+    """Move conditions, formats and edge cases to docs/reference/."""
+    sizes = {
+        name: len(file.read_text("utf-8").split())
+        for file in manual.DIRECTORY.rglob("*.md")
+        if not (name := file.relative_to(manual.DIRECTORY).as_posix()).startswith(
+            ("reference/", "contributing/")
+        )
+    }
+    assert {name: size for name, size in sizes.items() if size > 1550} == {}
+
+
 async def test_the_api_page_lists_the_endpoints(hub):
     for path in ("/help/api", "/help/manual/reference/api"):
         assert "<code>/users/me</code>" in (await Browser(hub).get(path)).text
@@ -109,6 +137,7 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
     assert "hub.example.com" not in shown.text
     assert (await hub.nobody.get(path)).headers["Cache-Control"] == "no-store"
 
+    path = "/help/manual/publishing"
     shown = await anonymous.get(path)
     assert "zeta" not in shown.text
     assert "--organization ORGANIZATION" in commands(shown)

@@ -84,7 +84,7 @@ async def test_questions_find_their_page_among_the_first_three():
         ("circleci config", "clients#circleci"),
         ("which apps still use the old version of our library", "vulnerability-gate#find"),
         ("can I work offline when the hub is down", "clients#work-offline"),
-        ("publish my open source library to hex.pm after the setup", "developers#publish-an-open"),
+        ("publish my open source library to hex.pm after the setup", "publishing#publish-an-open"),
         ("where is my api key stored on my laptop", "clients#where-your-api-key"),
         ("uninstall hexhub and take our packages with us", "operations/package-export"),
     ],
@@ -96,6 +96,7 @@ async def test_common_questions_find_their_section_among_the_first_three(questio
 
 ERROR_TABLES = {
     "developers": ["mix deps.get fails with {}", "{} after changing mix.exs and mix.lock"],
+    "publishing": ["mix deps.get fails with {}", "{} after changing mix.exs and mix.lock"],
     "gleam": ["git clone in CI prints {}"],
     "operations/cluster": ["hexhub serve: {}", "docker compose log says {}"],
     "operations/remote-administration": ["hexhub apply hub.yaml prints {}"],
@@ -127,7 +128,7 @@ async def test_error_messages_are_found_beside_a_frequent_command_or_file_name(p
     [
         ("mix.lock checksum mismatch", "developers#errors-when-fetching"),
         ("mix hex.repo add fingerprint mismatch", "developers#errors-when-fetching"),
-        ("mix hex.publish in github actions not authorized", "developers#errors-when-publishing"),
+        ("mix hex.publish in github actions not authorized", "publishing#errors-when-publishing"),
         ("mix deps.get solving failed", "clients#repo-or-organization"),
     ],
 )
@@ -190,7 +191,7 @@ async def test_package_names_and_urls_in_client_output_do_not_select_a_page():
     )
     pages = [page_of(hit) for hit in await manual_search.search(output)]
     assert pages[0] == "developers"
-    assert "monitoring/README" not in pages
+    assert {"monitoring/README", "reference/monitoring"}.isdisjoint(pages)
 
 
 def test_release_notes_rank_below_a_page_with_the_same_text():
@@ -213,7 +214,7 @@ async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
     ("query", "target"),
     [
         ("rebar3 private repo setup", "clients#rebar3"),
-        ("upgrade 0.3.0", "operations/upgrade#upgrade-to-030"),
+        ("upgrade 0.3.0", "reference/upgrade-notes#upgrade-to-030"),
         ("https://hub.example.com/health/ready", "monitoring/README#health-checks"),
         ("what is HexHub?", "concepts"),
     ],
@@ -256,7 +257,7 @@ async def test_every_setting_finds_its_definition():
     for name, about in declared().items():
         variable = about.variable_name(name)
         hits = (await manual_search.search(variable))[:2]
-        (hit,) = [hit for hit in hits if page_of(hit) == "configuration"]
+        (hit,) = [hit for hit in hits if page_of(hit) == "reference/configuration"]
         assert variable in hit.excerpt[1].split(", ")
 
 
