@@ -7,7 +7,7 @@ from typing import Any
 
 from hexhub.findings.finding import Finding
 
-MANUAL = "docs/operations/storage-verification.md#table-integrity"
+MANUAL = "docs/operations/storage-verification.md#check-the-database-tables-for-corruption"
 
 
 def check_comparison(value: dict[str, Any]) -> Iterator[Finding]:

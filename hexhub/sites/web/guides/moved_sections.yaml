@@ -17,8 +17,10 @@ allowed-sources:
   your-own-insteadof-rules: reference/allowed-sources#your-own-insteadof-rules
 api-keys:
   expired-and-revoked-keys: reference/api-keys#expired-and-revoked-keys
+  expiry: api-keys#set-a-keys-expiry
   oauth-applications: reference/api-keys#oauth-applications
   permissions: reference/api-keys#permissions
+  presets: api-keys#choose-a-keys-permissions-with-a-preset
   token-exchange: reference/api-keys#token-exchange
 approvals:
   admission-checks: reference/approvals#admission-checks
@@ -34,11 +36,13 @@ audit-log:
   hash-format: reference/audit-log#hash-format
   limits: reference/audit-log#audit-log-limits
 clients:
+  ci: clients#fetch-private-packages-in-ci
   client-setup-mix-rebar3-and-gleam: clients
   comparison-of-repo-and-organization: reference/clients#comparison-of-repo-and-organization
   dependabot: dependency-bots#dependabot
   dependencies-between-private-packages: reference/clients#dependencies-between-private-packages
   dev-containers-and-buildpacks: reference/clients#dev-containers-and-buildpacks
+  docker: clients#fetch-private-dependencies-in-a-dockerfile
   erlangmk: reference/clients#erlangmk
   github-actions: publishing#github-actions
   gitlab-ci: publishing#gitlab-ci
@@ -49,6 +53,7 @@ clients:
   managed-laptops: reference/clients#managed-laptops
   mix: clients#repo-or-organization
   nix: reference/clients#nix
+  private-certificate-authority: clients#trust-a-private-certificate-authority
   public-packages: reference/clients#public-packages
   publish-from-ci: publishing#publish-from-ci
   rebar3-limitations: reference/clients#rebar3-limitations
@@ -81,14 +86,14 @@ developers:
   dependencies-of-a-private-package: reference/clients#dependencies-of-a-private-package
   developer-guide-fetch-and-publish-packages: developers
   errors-when-publishing: publishing#errors-when-publishing
-  manage-owners: publishing#manage-owners
+  manage-owners: publishing#add-a-package-owner-or-maintainer
   publish-a-package: publishing#publish-a-package
   publish-an-open-source-library-to-hexpm: publishing#publish-an-open-source-library-to-hexpm
   publish-with-an-api-key: publishing#publish-with-an-api-key
   rebar3-and-gleam: clients#rebar3
-  retire-a-release: publishing#retire-a-release
-  revert-a-release: publishing#revert-a-release
-  set-up-ci: clients#ci
+  retire-a-release: publishing#retire-or-deprecate-a-release
+  revert-a-release: publishing#revert-or-unpublish-a-release
+  set-up-ci: clients#fetch-private-packages-in-ci
   umbrella-projects: reference/clients#umbrella-projects
 download-history:
   limits: reference/audit-log#download-history-limits
@@ -97,7 +102,9 @@ download-history:
   search-the-history: download-history#find-who-downloaded-a-release
   visibility: reference/audit-log#download-visibility
 email:
+  announcements: email#show-an-announcement-to-all-users
   delivery-and-retries: reference/notifications#email-delivery-and-retries
+  notification-preferences: email#turn-email-notifications-on-or-off
 gleam:
   limits: reference/gleam#limits
   lock-checks-downloads-and-retention: reference/gleam#lock-checks-downloads-and-retention
@@ -106,6 +113,7 @@ hosted-docs:
   images-and-guides-in-a-readme: reference/hosted-docs#images-and-guides-in-a-readme
   isolation: reference/hosted-docs#isolation
   links-between-packages: reference/hosted-docs#links-between-packages
+  publish-documentation: hosted-docs#publish-or-update-documentation
   search: search#find-a-function-module-or-guide
 mirror:
   air-gap: air-gap#export-from-the-connected-hub
@@ -117,9 +125,12 @@ mirror:
   custom-upstream: reference/mirror#custom-upstream
   daily-traffic: reference/mirror#daily-traffic
   deleted-packages: reference/mirror#deleted-packages
+  disk-space: mirror#limit-or-clear-the-caches-disk-space
   export-and-import: reference/mirror#export-and-import
   hub-detection: reference/mirror#hub-detection
+  merged-repository: mirror#use-the-hub-as-a-mirror-merged-repository
   merged-repository-or-transparent-mirror: reference/mirror#merged-repository-or-transparent-mirror
+  mirror-freshness-and-polling: mirror#when-new-hexpm-releases-appear
   name-conflicts: reference/mirror#name-conflicts
   names-published-during-an-outage: reference/mirror#names-published-during-an-outage
   outages-and-retries: mirror#build-during-a-hexpm-outage
@@ -138,6 +149,7 @@ mirror:
   which-releases-are-served: reference/mirror#which-releases-are-served
   withdrawn-advisories: reference/mirror#withdrawn-advisories
 monitoring/README:
+  logs: monitoring/README#find-and-read-the-logs
   metrics: reference/monitoring#metrics
   not-reachable-by-other-voters: reference/monitoring#not-reachable-by-other-voters
   request-ids: reference/monitoring#request-ids
@@ -153,6 +165,7 @@ operations/backup:
   archive-files: reference/backup#archive-files
   choose-a-backup-type: reference/backup#backup-types
   cost: reference/backup#cost
+  disaster-recovery: operations/backup#disaster-recovery-restore-a-backup-on-a-new-server
   exit-codes: reference/backup#exit-codes
   failures: reference/backup#failures
   how-backups-run: reference/backup#how-backups-run
@@ -172,7 +185,7 @@ operations/cluster:
   member-list: reference/cluster#member-list
   membership-changes: reference/cluster#membership-changes
   mixed-versions: reference/cluster#status-fields
-  move-a-node: operations/cluster-recovery#move-a-node
+  move-a-node: operations/cluster-recovery#move-a-node-to-another-machine
   node-discovery: reference/cluster#node-discovery
   quorum-loss: operations/cluster-recovery#quorum-loss
   recover-from-permanent-quorum-loss: operations/cluster-recovery#recover-from-permanent-quorum-loss
@@ -257,7 +270,9 @@ operations/storage:
   bucket-outages: reference/storage#bucket-outages
   concurrent-changes: reference/storage#concurrent-changes
   disk-read-only: reference/storage#disk-read-only
+  migrate-to-or-from-s3: operations/storage#move-package-files-to-or-from-s3
   permission-and-io-errors: reference/storage#permission-and-io-errors
+  quotas: operations/storage#set-a-storage-quota-for-an-organization
   shared-storage-in-a-cluster: reference/storage#shared-storage-in-a-cluster
   tables-that-grow: reference/storage#tables-that-grow
   versioned-buckets: reference/storage#versioned-buckets
@@ -269,6 +284,8 @@ operations/storage-verification:
   failed-snapshot-transfers: reference/storage-verification#failed-snapshot-transfers
   members-with-different-rows: reference/storage-verification#members-with-different-rows
   safety-limit: reference/storage-verification#safety-limit
+  table-integrity: operations/storage-verification#check-the-database-tables-for-corruption
+  verify-objects: operations/storage-verification#verify-package-files
 operations/traefik:
   limits: reference/load-balancers#traefik-limits
 operations/upgrade:
@@ -276,9 +293,11 @@ operations/upgrade:
   changed-behavior-in-040: reference/upgrade-notes#upgrade-to-040
   exposed-credentials: reference/upgrade-notes#exposed-credentials
   replace-the-rebar3-setup: reference/upgrade-notes#replace-the-rebar3-setup
+  roll-back: operations/upgrade#roll-back-to-the-previous-version
   security-fixes-in-020: reference/upgrade-notes#upgrade-to-020
   security-fixes-in-030: reference/upgrade-notes#upgrade-to-030
   security-fixes-in-040: reference/upgrade-notes#upgrade-to-040
+  upgrade-a-cluster: operations/upgrade#upgrade-a-cluster-without-downtime
   upgrade-from-an-early-build-of-010: reference/upgrade-notes#upgrade-from-an-early-build-of-010
   upgrade-to-020: reference/upgrade-notes#upgrade-to-020
   upgrade-to-030: reference/upgrade-notes#upgrade-to-030
@@ -302,6 +321,7 @@ package-rules:
   create-a-policy: reference/package-rules#create-a-policy
   evaluation: reference/package-rules#license-evaluation
   how-records-are-read: reference/package-rules#how-records-are-read
+  license-rules: package-rules#block-dependencies-by-license-such-as-gpl
   license-source: reference/package-rules#license-source
   names-and-warnings: reference/package-rules#names-and-warnings
   overrides: reference/package-rules#overrides
@@ -318,6 +338,7 @@ retention:
   limits: reference/retention#retention-runs
   package-settings-and-data: reference/retention#package-settings-and-data
   protected-releases: reference/retention#protected-releases
+  restore-a-release: retention#restore-a-deleted-release
   set-a-policy: retention#delete-old-releases-with-a-policy
 search:
   limits: reference/search#limits
@@ -345,6 +366,7 @@ sso:
   suspension: reference/sso#suspension
 trusted-publishing:
   claim-matching: reference/trusted-publishing#claim-matching
+  configure-trusted-publishing: trusted-publishing#publish-from-github-actions-or-gitlab-ci-without-an-api-key
   job-permissions: reference/trusted-publishing#job-permissions
   other-ci-systems: reference/trusted-publishing#other-ci-systems
   provenance: reference/trusted-publishing#provenance
@@ -356,6 +378,7 @@ upstream-signing:
   key-lists-and-freshness-headers: reference/upstream-signing#key-lists-and-freshness-headers
   upstream-signing: upstream-signing
 vendor-repositories:
+  add-an-upstream: vendor-repositories#add-a-vendors-repository-as-an-upstream
   caching-prefetch-and-air-gap: reference/vendor-repositories#caching-prefetch-and-air-gap
   hubyaml: reference/vendor-repositories#hubyaml
   limits: reference/vendor-repositories#limits

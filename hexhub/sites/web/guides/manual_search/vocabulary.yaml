@@ -260,7 +260,7 @@ topics:
   package-rules#security-advisories: >-
     OSV, CVE, vulnerability database, advisory feed, mix hex.audit, import advisory,
     internal advisory, own advisories, upload advisory
-  email#announcements: >-
+  email#show-an-announcement-to-all-users: >-
     notice, banner, broadcast message, maintenance message, message of the day, MOTD,
     planned maintenance, notify all users, message to developers
   reference/api: >-
@@ -324,7 +324,7 @@ topics:
   hosted-docs: >-
     docs, HexDocs, ExDoc, private docs, read docs, docs URL, share docs, docs missing, host docs,
     view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc
-  package-rules#license-rules: >-
+  package-rules#block-dependencies-by-license-such-as-gpl: >-
     license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
   reference/limitations: >-
     unsupported, known issues, missing features, SAML, LDAP, encryption at rest, npm, PyPI,
@@ -345,7 +345,7 @@ topics:
   vendor-repositories: >-
     Oban Pro, paid packages, commercial packages, third-party repository, multiple upstreams,
     second upstream, license key, expired license, mirror a hex.pm organization
-  mirror#mirror-freshness-and-polling: >-
+  mirror#when-new-hexpm-releases-appear: >-
     stale cache, refresh, sync interval, new hex.pm release not showing, delay, how often, how long,
     outdated, upstream outage, latest version missing, force refresh, cache invalidation,
     sync with hex.pm, cached packages kept
@@ -504,7 +504,7 @@ topics:
     limit space per organization, move to S3, encryption at rest, KMS, S3 errors, AccessDenied,
     NoSuchBucket, SignatureDoesNotMatch, botocore, local disk, uploaded files, tarball location
   operations/storage-verification: corrupt tarball, missing objects, damaged files, integrity
-  operations/storage-verification#table-integrity: corrupt database, damaged tables, LMDB, rebuild
+  operations/storage-verification#check-the-database-tables-for-corruption: corrupt database, damaged tables, LMDB, rebuild
   operations/upgrade: >-
     update the hub, new HexHub version, roll back, downgrade, without downtime, schema migration,
     latest HexHub, skip versions, failed upgrade, backward compatibility, running version,

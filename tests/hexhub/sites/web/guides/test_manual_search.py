@@ -47,7 +47,7 @@ async def test_search_lists_the_topic_page_first(topic):
 async def test_search_links_to_sections_and_escapes_the_query(hub):
     browser = Browser(hub)
     response = await browser.get("/help?q=disaster+recovery")
-    assert 'href="/help/manual/operations/backup#disaster-recovery"' in response.text
+    assert 'href="/help/manual/operations/backup#disaster-recovery-restore-a-backup-on-a-new-server"' in response.text
     assert 'name="q" value="disaster recovery"' in response.text
     assert 'name="search" value=""' in response.text
     assert "No results" in (await browser.get("/help?q=zzzzqq")).text
@@ -204,6 +204,12 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
     assert [hit.ref for hit in hits] == ["disk#a", "upgrade#a"]
 
 
+async def test_a_release_finds_the_upgrade_guide_and_then_its_notes():
+    guide, notes, *_ = await manual_search.search("upgrade 0.3.0")
+    assert page_of(guide) == "operations/upgrade"
+    assert notes.ref == "/help/manual/reference/upgrade-notes#upgrade-to-030"
+
+
 async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
     pages = [page_of(hit) for hit in await manual_search.search("drain a node")]
     assert len(pages) == len(set(pages))
@@ -214,7 +220,6 @@ async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
     ("query", "target"),
     [
         ("rebar3 private repo setup", "clients#rebar3"),
-        ("upgrade 0.3.0", "reference/upgrade-notes#upgrade-to-030"),
         ("https://hub.example.com/health/ready", "monitoring/README#health-checks"),
         ("what is HexHub?", "concepts"),
     ],
