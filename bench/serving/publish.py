@@ -28,7 +28,6 @@ from bench.support.nodes import BenchNode
 from tests.support import packages
 
 SIZE = 20_000
-MEMBERS_S = 30.0
 
 
 class Said(msgspec.Struct):

@@ -27,12 +27,10 @@ class Found:
     per_cpu: float
 
 
-def run(
-    url: str, connections: int, seconds: int, headers: tuple[str, ...] = (), accept: str = "*/*"
-) -> tuple[float, float]:
+def run(url: str, connections: int, seconds: int) -> tuple[float, float]:
     """Run wrk, and return requests per second and p99 latency in milliseconds."""
     given = [f"-c{connections}", f"-d{seconds}s", "--latency"]
-    for line in (f"Accept: {accept}", "User-Agent: bench", *headers):
+    for line in ("Accept: */*", "User-Agent: bench"):
         given += ["-H", line]
     out = subprocess.run(
         ["wrk", "-t1", *given, url], capture_output=True, text=True, check=True
