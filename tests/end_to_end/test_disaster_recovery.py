@@ -115,7 +115,9 @@ def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_
         assert storage.checksums() == set()
         for each in cluster:  # the root secret was lost with the machines
             each.environment["SECRET_KEY_BASE"] = "n" * 64
-        stop, *steps = manual("Disaster recovery", tmp_path, without="hub.tar.gz")
+        stop, *steps = manual(
+            "Disaster recovery: restore a backup on a new server", tmp_path, without="hub.tar.gz"
+        )
         assert stop == "systemctl stop hexhub"  # the nodes are dead already
         follow(node, steps, others)
         cluster.wait_until_healthy()
@@ -169,7 +171,9 @@ def test_nodes_that_formed_an_empty_hub_join_the_restored_one(tmp_path):
         assert node.try_command("takeover").code == node.try_command("backup", "run").code == 5
         assert set(backups.glob("*.tar.gz")) == files
 
-        steps = manual("Disaster recovery", tmp_path, without="s3://")
+        steps = manual(
+            "Disaster recovery: restore a backup on a new server", tmp_path, without="s3://"
+        )
         follow(node, [line.replace("/backup/hub.tar.gz", str(backups)) for line in steps])
 
         until(lambda: node.healthy_among(3), "the other nodes have joined")

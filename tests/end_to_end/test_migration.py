@@ -89,7 +89,9 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
     listed = node.request("GET", "/api/repos/acme/packages/lib599/owners", key=key).json()
     assert {each["username"]: each["level"] for each in listed} == owners
     shutil.rmtree(project / "deps")
-    script = commands("clients.md", "CI").replace("https://hub.example.com", node.url)
+    script = commands("clients.md", "Fetch private packages in CI").replace(
+        "https://hub.example.com", node.url
+    )
     script = script.replace("hub.example.com", setup_script.profile_name(node.url))
     script = f"export HUB_KEY={key}\n{setup_page.without_installation(script)}"
     developer(tmp_path / "after").shell(

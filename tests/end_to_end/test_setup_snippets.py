@@ -105,7 +105,7 @@ def reader(
     ("path", "label"),
     [
         ("/help/start", "Set up your laptop"),
-        ("/help/mirror", "Merged repository"),
+        ("/help/mirror", "Use the hub as a mirror"),
         ("/setup", "mix, Laptop: Run once"),
     ],
 )

@@ -65,7 +65,9 @@ def test_a_ring_is_upgraded_and_then_converted_to_host_names(ring_page, machines
         machine.run(f"cd ring\n{PROGRAM}{copy}{prepare}{join.replace(names[0], own)}")
         assert "0.6.0" in machine.run("hexhub version").stdout
 
-    back_up, upgrade, wait, status, _ = blocks("operations/upgrade.md", "Upgrade a cluster")
+    back_up, upgrade, wait, status, _ = blocks(
+        "operations/upgrade.md", "Upgrade a cluster without downtime"
+    )
     with client.load("upgrade"):
         first.run(back_up)
         for machine in reversed(machines):

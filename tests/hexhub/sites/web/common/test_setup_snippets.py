@@ -42,6 +42,7 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
 
 async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
     shown = await commands(hub, "/help/start?repository=hexpm")
+    shown += await commands(hub, "/help/manual/clients?repository=hexpm")
     assert "hexhub-setup --public" in shown
     assert "HUB_KEY" not in shown
 

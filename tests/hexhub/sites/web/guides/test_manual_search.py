@@ -47,7 +47,10 @@ async def test_search_lists_the_topic_page_first(topic):
 async def test_search_links_to_sections_and_escapes_the_query(hub):
     browser = Browser(hub)
     response = await browser.get("/help?q=disaster+recovery")
-    assert 'href="/help/manual/operations/backup#disaster-recovery-restore-a-backup-on-a-new-server"' in response.text
+    assert (
+        'href="/help/manual/operations/backup#disaster-recovery-restore-a-backup-on-a-new-server"'
+        in response.text
+    )
     assert 'name="q" value="disaster recovery"' in response.text
     assert 'name="search" value=""' in response.text
     assert "No results" in (await browser.get("/help?q=zzzzqq")).text
