@@ -3,6 +3,7 @@
 
 ROOT=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd -P)
 VENV="$ROOT/.venv"
+SYSTEM_PYTHON=${DPKG_ROOT:-}/usr/bin/python3
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -16,8 +17,19 @@ is_supported_python() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11)
 
 has_venv_module() { "$1" -c 'import venv, ensurepip' 2>/dev/null; }
 
+# Distributions build Python with profile-guided optimization, and version managers by default do
+# not: HexHub takes a sixth longer on theirs. On 3.15, installing needs headers that may be missing.
+prefers_system_python() {
+  [ -z "${PYTHON:-}" ] && [[ $OSTYPE != darwin* ]] &&
+    "$SYSTEM_PYTHON" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' 2>/dev/null
+}
+
 # Prints the path of Python 3.11 or newer.
 find_python() {
+  if prefers_system_python && has_venv_module "$SYSTEM_PYTHON"; then
+    printf '%s\n' "$SYSTEM_PYTHON"
+    return
+  fi
   local name
   for name in ${PYTHON:-} python3.11 python3.12 python3.13 python3.14 python3.15 python3 python; do
     if is_supported_python "$name"; then

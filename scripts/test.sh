@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Run the tests: ./scripts/test.sh [--gate | --release | --long] [--cov] [--install] [pytest arguments]
+# Run the tests: ./scripts/test.sh [--extended | --gate | --release | --long] [--cov] [--install] [pytest arguments]
+#   --extended the further cases of matrices, and the tests in .ci/extended.txt
 #   --gate     the release tests in .ci/gate.txt, with the current Hex and rebar3
 #   --release  all release tests and the full property tests
 #   --long     every test
@@ -43,6 +44,7 @@ selects_tests() {
 options=() tier=default install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
+    --extended) options+=(-m "extended and (smoke or not release) and not long") ;;
     --gate)
       options+=(-m "release and not smoke and not long" --selection=.ci/gate.txt) tier=gate
       export TEST_CLIENTS=current

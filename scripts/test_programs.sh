@@ -3,8 +3,8 @@
 # shellcheck shell=bash
 
 # PROGRAM or PROGRAM:PACKAGE
-APT_PROGRAMS=(git chromium-headless-shell)
-APT_GATE_PROGRAMS=(rebar3 haproxy caddy curl jq npm openssl ip:iproute2)
+APT_PROGRAMS=(git)
+APT_GATE_PROGRAMS=(rebar3 haproxy caddy curl jq npm openssl ip:iproute2 chromium-headless-shell)
 APT_RELEASE_PROGRAMS=(
   nginx "${APT_GATE_PROGRAMS[@]}" zsh faketime groff:groff-base
   systemd-analyze:systemd buildah mmdebstrap mkfs.ext4:e2fsprogs
@@ -26,14 +26,9 @@ export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-c
 export CURRENT_REBAR3_HOME="$PROGRAMS_DIR/rebar3-current" EX_DOC_HOME="$PROGRAMS_DIR/ex-doc"
 
 # install_test_environment [true]: with `true`, it may install Debian's venv module.
-# Creates .venv with the system's Python, unless PYTHON names another. Distributions build it with
-# profile-guided optimization, as the image's is, and version managers by default do not: the tests
-# take a sixth longer on theirs. Debian 12's is also the oldest Python that HexHub supports.
 install_test_environment() {
-  local system=${DPKG_ROOT:-}/usr/bin/python3
-  if [ -z "${PYTHON:-}" ] && [ ! -x "$VENV/bin/python" ] && is_supported_python "$system"; then
-    [ -z "${1:-}" ] || has_venv_module "$system" || install_apt_programs ensurepip:python3-venv
-    ! has_venv_module "$system" || local PYTHON=$system
+  if [ -n "${1:-}" ] && [ ! -x "$VENV/bin/python" ] && prefers_system_python; then
+    has_venv_module "$SYSTEM_PYTHON" || install_apt_programs ensurepip:python3-venv
   fi
   ensure_installed dev
 }

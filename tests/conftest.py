@@ -53,6 +53,7 @@ _stderr = pytest.StashKey[int]()
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[_stderr] = os.dup(2)  # while it is not yet captured
     run_directory.path()  # before the workers start
+    gc.set_threshold(20_000)  # the default of 700 collects several times per import or request
 
 
 @pytest.hookimpl(wrapper=True)
@@ -79,7 +80,6 @@ def pytest_collection_finish() -> None:
     """Thousands of tests and modules stay until the end: the collector need not look at them again."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(20_000)  # the default of 700 collects several times per request
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -7,9 +7,10 @@ import shutil
 
 import pytest
 
-DEFAULT_TIER = frozenset({"git", "chromium-headless-shell", "mix"})
+DEFAULT_TIER = frozenset({"git", "mix"})
 """The programs that scripts/test_programs.sh installs for the default tier."""
 GATE = DEFAULT_TIER | {
+    "chromium-headless-shell",
     "rebar3",
     "escript",
     "haproxy",

@@ -4,14 +4,19 @@ from pathlib import Path
 
 import pytest
 from hypothesis import settings
+from pytest_asyncio import is_async_test
 
 from tests import programs
+from tests.ci.selection import Selection
 
 ROOT = Path(__file__).parents[1]
-DEFAULT = "(smoke or not release) and not long"
+EXTENDED = "extended and (smoke or not release) and not long"
+"""The marker expression of `scripts/test.sh --extended`."""
+DEFAULT = f"not {EXTENDED}"
 """The marker expression in pyproject.toml."""
 RELEASE = "(release or hypothesis) and not long"
 """The marker expression of `scripts/test.sh --release`."""
+EXTENDED_TESTS = Selection.read(ROOT / ".ci/extended.txt")
 RELEASE_DIRECTORIES = (
     "tests/end_to_end/browser/",
     "tests/aged_hub/",
@@ -29,6 +34,7 @@ RELEASE_FIXTURES = frozenset({"s3_server", "members"})
 """These fixtures start an S3 server, or members that hold real elections."""
 ORDER = (*RELEASE_DIRECTORIES, "tests/hexhub/access_model/", "tests/cluster/", "")
 TIMEOUTS_S = {"long": 3600, "release": 900}
+_first_cases = pytest.StashKey[dict[str, str]]()
 
 # Outside CI, Hypothesis would draw random examples, and fail a test on a busy machine as too slow.
 settings.load_profile("ci")
@@ -39,30 +45,33 @@ def _starts_processes(path):
     return any(path.is_relative_to(ROOT / each) for each in RELEASE_DIRECTORIES)
 
 
-def _is_default_run(config):
-    return config.getoption("markexpr") == DEFAULT
+def _is_quick_run(config):
+    return config.option.markexpr in (DEFAULT, EXTENDED)
 
 
 def pytest_configure(config):
-    """A path below tests/ selects its tests of both tiers."""
+    """A path below tests/ selects its tests of every tier but `long`."""
     paths = [Path(each.partition("::")[0]).absolute() for each in config.args]
-    if config.option.markexpr in (DEFAULT, RELEASE) and any(
+    if config.option.markexpr in (DEFAULT, EXTENDED, RELEASE) and any(
         ROOT / "tests" in path.parents for path in paths
     ):
         config.option.markexpr = "not long"
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    if _is_default_run(config):
+    if config.option.markexpr == DEFAULT:
         terminalreporter.write_line(
-            "This was the default tier. For the release tier, add --release."
+            "This was the default tier. For the others, add --extended or --release."
         )
 
 
 def pytest_ignore_collect(collection_path, config):
-    """Importing the modules that have no test in the default tier would take seconds."""
-    if not (_is_default_run(config) and collection_path.match("test_*.py")):
+    """Importing the modules that have no test in this tier would take seconds."""
+    if not (_is_quick_run(config) and collection_path.match("test_*.py")):
         return None
+    file = collection_path.relative_to(config.rootpath).as_posix()
+    if config.option.markexpr == DEFAULT and EXTENDED_TESTS.includes(file):
+        return True
     is_unused = (
         _starts_processes(collection_path) and "mark.smoke" not in collection_path.read_text()
     )
@@ -75,11 +84,22 @@ def pytest_itemcollected(item):
     for tier, seconds in TIMEOUTS_S.items():
         if item.get_closest_marker(tier) and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(seconds))
+    if EXTENDED_TESTS.includes(item.nodeid) or _is_further_case(item):
+        item.add_marker(pytest.mark.extended)
+
+
+def _is_further_case(item):
+    """Most async tests open a hub or a store, so the default tier runs one case of each."""
+    is_slower = item.get_closest_marker("release") or item.get_closest_marker("long")
+    if is_slower or not is_async_test(item):
+        return False
+    first_cases = item.parent.stash.setdefault(_first_cases, {})
+    return first_cases.setdefault(item.originalname, item.name) != item.name
 
 
 def pytest_collection_modifyitems(config, items):
     items.sort(key=lambda item: next(n for n, at in enumerate(ORDER) if item.nodeid.startswith(at)))
-    if _is_default_run(config):
+    if _is_quick_run(config):
         for test in {getattr(item, "obj", None) for item in items}:
             _draw_fewer_examples(test)
 

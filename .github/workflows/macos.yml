@@ -23,3 +23,4 @@ jobs:
       - run: ./scripts/cluster.sh start --detach
       # As on a laptop, the tests that need a missing program are skipped.
       - run: env -u CI ./scripts/test.sh
+      - run: env -u CI ./scripts/test.sh --extended

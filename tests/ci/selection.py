@@ -6,7 +6,7 @@ matches any text, including `/`. Files start in the order of their first line.
 
 import re
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -42,7 +42,12 @@ class Selection:
         return None
 
     def includes(self, test_id):
-        return any(matches(pattern, test_id) for pattern in self.patterns)
+        return self._expression.match(test_id) is not None
+
+    @cached_property
+    def _expression(self):
+        """One expression for all lines, because each worker checks thousands of tests."""
+        return re.compile("|".join(_compile(each).pattern for each in self.patterns) or "(?!)")
 
     def unmatched(self, test_ids):
         """The lines that select none of these tests."""

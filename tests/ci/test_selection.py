@@ -68,7 +68,10 @@ def test_the_parts_together_collect_every_test_that_is_not_long():
     for file in PARTS.values():
         in_parts.update(collect("-m", tiers.RELEASE, f"--selection={file}"))
     assert set(in_parts.values()) == {1}
-    assert {*in_parts, *collect()} == set(collect("-m", "not long"))
+    default, extended = collect(), collect("-m", tiers.EXTENDED)
+    assert {*in_parts, *default, *extended} == set(collect("-m", "not long"))
+    assert set(default).isdisjoint(extended)
+    assert tiers.EXTENDED_TESTS.unmatched(extended) == []
 
 
 @pytest.mark.release

@@ -152,7 +152,11 @@ class Checkout:
             found = shutil.which(tool)
             assert found is not None, f"{tool} is needed by the scripts"
             (self.bin / tool).symlink_to(found)
-        self.environ = {"PATH": str(self.bin), "PORT": str(free_port())}
+        self.environ = {
+            "PATH": str(self.bin),
+            "PORT": str(free_port()),
+            "DPKG_ROOT": str(root / "machine"),
+        }
 
     def put_on_path(self, name: str, script: str = PYTHON) -> None:
         """Make `name` a command that runs `script`."""

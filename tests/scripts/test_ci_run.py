@@ -23,7 +23,6 @@ def checkout(tmp_path):
     shutil.copytree(SOURCE / ".ci", copy.root / ".ci")
     (copy.root / "scripts/test.sh").write_text(STAND_IN)
     copy.put_on_path("python3.11", PYTHON.replace("cp fake-hexhub .venv/bin/hexhub", INSTALL))
-    copy.environ["DPKG_ROOT"] = str(tmp_path / "machine")
     (copy.root / ".venv").mkdir()
     (copy.root / ".venv/undeclared").touch()
     return copy
@@ -38,15 +37,22 @@ def part(name):
     return f"test.sh --release --selection=.ci/parts/{name}.txt"
 
 
-def test_the_gate_runs_the_checks_and_both_selections_in_a_new_environment(checkout):
+def test_the_gate_runs_the_checks_and_its_tests_in_a_new_environment(checkout):
     code, calls, _ = run(checkout, CI="1")
-    assert (code, calls[5:]) == (0, ["test.sh", "test.sh --gate"])
+    assert (code, calls[5:]) == (0, ["test.sh", "test.sh --extended", "test.sh --gate"])
     assert all(map(str.startswith, calls, CHECKS))
     assert not (checkout.root / ".venv/undeclared").exists()
 
 
 @pytest.mark.parametrize(
-    "failing", [*(f"{each}*" for each in CHECKS), "*--collect-only*", "test.sh", "test.sh --gate"]
+    "failing",
+    [
+        *(f"{each}*" for each in CHECKS),
+        "*--collect-only*",
+        "test.sh",
+        "test.sh --extended",
+        "test.sh --gate",
+    ],
 )
 def test_any_failure_fails_the_gate(checkout, failing):
     code, calls, errors = run(checkout, FAILS=failing)
@@ -56,7 +62,7 @@ def test_any_failure_fails_the_gate(checkout, failing):
 
 def test_the_full_run_continues_after_a_failed_part_and_names_it(checkout):
     code, calls, errors = run(checkout, "--full", FAILS=part("clients"))
-    assert (code, calls[5:]) == (1, ["test.sh", *map(part, PARTS)])
+    assert (code, calls[5:]) == (1, ["test.sh", "test.sh --extended", *map(part, PARTS)])
     assert re.findall(r"(\S+) FAILED", errors) == ["clients"]
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import programs
+from tests import programs, tiers
 from tests.scripts.checkout import Checkout
 
 BROWSER = "chromium-headless-shell"
@@ -19,7 +19,6 @@ FETCH_UV = "-m pip install --retries 0 --timeout 15 uv"
 def checkout(tmp_path: Path) -> Checkout:
     copy = Checkout(tmp_path)
     copy.put_on_path("python3.11")
-    copy.environ["DPKG_ROOT"] = str(tmp_path / "machine")
     for program in ("rebar3", BROWSER, "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
     for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze", "ip"):
@@ -35,6 +34,10 @@ def test_arguments_are_passed_to_pytest_and_its_exit_code_is_returned(checkout: 
 def test_the_long_run_selects_every_marker(checkout: Checkout) -> None:
     _, output, _ = checkout.run("test.sh", "--long", "-x")
     assert output == f"{RAN} -m long or not long -x\n"
+
+
+def test_the_extended_run_selects_its_tier(checkout):
+    assert checkout.run("test.sh", "--extended")[1] == f"{RAN} -m {tiers.EXTENDED}\n"
 
 
 def test_dev_dependencies_are_installed_once_and_reused_by_nodes(checkout: Checkout) -> None:
@@ -67,15 +70,18 @@ def test_the_system_python_is_preferred_unless_another_is_named(
     code, _, errors = checkout.run("test.sh", **variables)
     assert code == 0
     assert f"Creating .venv with {tmp_path / chosen} " in errors
+    shutil.rmtree(checkout.root / ".venv")
+    errors = checkout.run("cluster.sh", "start", FAKE_FAILS="1", **variables)[2]
+    assert f"Creating .venv with {tmp_path / chosen} " in errors
 
 
 def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
     checkout: Checkout,
 ) -> None:
-    (checkout.bin / BROWSER).unlink()
+    (checkout.bin / "git").unlink()
     code, output, errors = checkout.run("test.sh")
     assert (code, output) == (0, f"{RAN}\n")
-    assert f"need {BROWSER} (Debian, Ubuntu: apt install {BROWSER})" in errors
+    assert "need git (Debian, Ubuntu: apt install git)" in errors
     assert "some tests need elixir" in errors
     assert "current Hex" not in errors
     code, _, errors = checkout.run("test.sh", "--release")
