@@ -14,7 +14,7 @@ from hexhub.formats.text.control_characters import for_terminal
 
 SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
 SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
-REFUSED = "see docs/operations/cluster.md"
+REFUSED = "see docs/operations/cluster.md#error-messages"
 REACH = (
     "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
     "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES"

@@ -51,7 +51,7 @@ def test_gleam_follows_the_manual(node, mara, outside, tmp_path):
     release = node.request("GET", "/api/repos/acme/packages/my_library/releases/1.0.0", key=mara)
     assert release.json()["has_docs"]
 
-    dependencies, run = section("Use packages in an application")
+    dependencies, run = section("Use a private library in a project")
     code = "import my_library\npub fn main() { echo my_library.value() }"
     app = project("shop", dependencies, code)
     assert "4242" in app.run(run)

@@ -108,6 +108,7 @@ email:
 gleam:
   limits: reference/gleam#limits
   lock-checks-downloads-and-retention: reference/gleam#lock-checks-downloads-and-retention
+  use-packages-in-an-application: gleam#use-a-private-library-in-a-project
 hosted-docs:
   access-to-private-documentation: reference/hosted-docs#access-to-private-documentation
   images-and-guides-in-a-readme: reference/hosted-docs#images-and-guides-in-a-readme

@@ -32,7 +32,11 @@ async def commands(hub: TestHub, path: str) -> str:
 async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path: Path) -> None:
     """Mix shows the address in HEX_MIRROR no key."""
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
-        for path in ("/help/mirror", "/help/start?repository=hexpm"):
+        for path in (
+            "/help/mirror",
+            "/help/start?repository=hexpm",
+            "/help/manual/clients?repository=hexpm",
+        ):
             shown = await page(hub, path)
             for name in ("mirror", "mirror-rebar3", "mirror-docker"):
                 assert setup_snippets.snippet(name, hub.hub).splitlines()[0] not in shown
