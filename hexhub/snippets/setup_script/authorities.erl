@@ -87,7 +87,13 @@ offer_rebar3_authorities(Dir, #{id := Id, authorities := Authorities}, Options) 
 %% In a mix project, rebar3 downloads only the plugins of the dependencies that it builds.
 may_download_with_rebar3() ->
     not filelib:is_regular("mix.exs") orelse filelib:is_regular(os:getenv("REBAR_CONFIG", "rebar.config")) orelse
-        [File || File <- filelib:wildcard("deps/*/rebar.config"), {plugins, [_ | _]} <- terms_or_empty(File)] /= [].
+        [File || File <- filelib:wildcard("deps/*/rebar.config"), {plugins, [_ | _]} <- terms_or_empty(File)] /= [] orelse
+        unfetched_rebar3_dependencies() /= [].
+
+%% A new teammate runs the setup before the first fetch, so these dependencies' plugins are unknown.
+unfetched_rebar3_dependencies() ->
+    Locked = re:run(read("mix.lock"), "\"(\\w+)\": \\{:hex,[^[]*\\[(?:(?!:mix)[^]])*:rebar3", [global, {capture, [1], list}]),
+    [Name || {match, Found} <- [Locked], [Name] <- Found, not filelib:is_dir(path("deps", Name))].
 
 remove_rebar3_authorities(Dir, #{id := Id} = Profile) ->
     Config = personal_rebar3("rebar.config"),

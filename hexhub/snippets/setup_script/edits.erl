@@ -57,7 +57,9 @@ offer_edits(Edits, Question, Options) ->
     [print("~ts still needs: ~ts", [File, lists:last(string:lexemes(Lines, "\n"))])
      || #{file := File, lines := Lines} <- Edits -- Applied, lists:member(File, Updated)],
     [print("~ts was not changed. Add its lines yourself.", [File])
-     || File <- lists:uniq([File || #{file := File} <- Edits]) -- Updated],
+     || File <- lists:uniq([File || #{file := File, kind := Kind} <- Edits, Kind /= organization]) -- Updated],
+    [print("Without this option in ~ts, mix hex.publish publishes the package publicly.", [File])
+     || #{file := File, kind := organization} <- Edits -- Applied],
     Edits -- Applied.
 
 with_line_endings(Original, Content) ->

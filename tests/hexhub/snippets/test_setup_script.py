@@ -190,6 +190,13 @@ def test_the_script_edits_supported_project_files_automatically(machine, case):
     assert not re.search("still needs|was not changed", printed)
 
 
+def test_a_library_that_cannot_be_edited_is_reported_as_public(machine):
+    write(machine, {"mix.exs": project(", package: %{links: %{}}")})
+    printed = machine.run(EDIT)
+    assert "publishes the package publicly" in printed
+    assert "was not changed" not in printed
+
+
 MANUAL = {
     "computed options": ("mix.exs", module("def project, do: Keyword.new(app: :shop)")),
     "shared list": (
