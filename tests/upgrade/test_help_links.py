@@ -5,7 +5,7 @@ import re
 import pytest
 
 from hexhub.sites.web.guides.manual import DIRECTORY
-from hexhub.sites.web.guides.manual_urls import MOVED_PAGES, moved_sections
+from hexhub.sites.web.guides.manual_urls import GUIDES, MOVED_PAGES, moved_sections
 from tests.support.headings import anchors
 from tests.upgrade import releases
 
@@ -31,6 +31,11 @@ def test_every_heading_of_the_previous_release_resolves():
     ]
     assert len(links) > 500
     assert [link for link in links if not resolves(*link)] == []
+
+
+def test_the_short_publishing_url_retains_the_anchors_of_the_page_that_it_served():
+    page = releases.check_out(releases.V0_7_0) / "docs/developers.md"
+    assert [each for each in anchors(page) if not resolves(GUIDES["publishing"], each)] == []
 
 
 @pytest.mark.parametrize("release", releases.ALL[2:], ids=releases.label)

@@ -331,6 +331,21 @@ package-rules:
   precedence: reference/package-rules#precedence
   reasons: reference/package-rules#reasons
   scope: reference/package-rules#scope
+publishing:
+  add-the-dependency: developers#add-the-dependency
+  browse-packages-and-compare-versions: developers#browse-packages-and-compare-versions
+  common-errors: developers#common-errors
+  dependencies-of-a-private-package: reference/clients#dependencies-of-a-private-package
+  developer-guide-fetch-and-publish-packages: developers
+  errors-when-fetching: developers#errors-when-fetching
+  fetch-a-private-package: developers#fetch-a-private-package
+  manage-owners: publishing#add-a-package-owner-or-maintainer
+  rebar3-and-gleam: clients#rebar3
+  retire-a-release: publishing#retire-or-deprecate-a-release
+  revert-a-release: publishing#revert-or-unpublish-a-release
+  set-up-ci: clients#fetch-private-packages-in-ci
+  set-up-your-laptop: developers#set-up-your-laptop
+  umbrella-projects: reference/clients#umbrella-projects
 reference/ownership:
   restore-drills: operations/restore-drill#run-a-restore-drill
   staging-hubs: operations/restore-drill#create-a-staging-hub
