@@ -11,7 +11,8 @@ from itertools import islice
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import effective_credentials
-from hexhub.domain.core import audit_params, events, mail_queue, settings
+from hexhub.domain.auth import keys
+from hexhub.domain.core import audit_params, events, settings
 from hexhub.schema import Key, Setting
 
 NOTICE_PERIOD = timedelta(days=7)
@@ -69,9 +70,7 @@ def notify_owners(tx: Transaction, lookups: list[str], until: datetime, now: dat
             "expires_at": key.revoke_at.isoformat(),
         }
         events.announce(tx, "key.expiring", data, now, organization=organization)
-        page = f"/orgs/{owner}?show=keys" if organization else "/dashboard/keys"
-        values = {"name": key.name, "owner": owner, "day": day, "link": page}
-        mail_queue.queue_for_owner(tx, key.owner, "key_expiring", values, now)
+        keys.notify_owner(tx, key.owner, "key_expiring", key.name, now, day=day)
     if until > watermark:
         tx.put(Setting(name=NOTIFIED_UNTIL, value=until.isoformat().encode()))
     return count

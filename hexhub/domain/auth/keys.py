@@ -112,14 +112,14 @@ def add(
     )
     tx.put(key)
     _audit(tx, origin, "key.generate", key, now)
-    _notify_owner(tx, owner, "key_created", key.name, now)
+    notify_owner(tx, owner, "key_created", key.name, now)
     return key
 
 
 def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime) -> Key:
     """Revoke a key by name and notify its owner. Raises NotFound."""
     key = revoke_row(tx, origin, find(tx, owner, name, now), now)
-    _notify_owner(tx, owner, "key_revoked", key.name, now)
+    notify_owner(tx, owner, "key_revoked", key.name, now)
     similar_keys.add_notice(tx, origin, key, now)
     return key
 
@@ -129,7 +129,7 @@ def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> No
     tx.mark_revocation()
     if has_live(tx, owner, now):
         bulk_revocation.revoke(tx, owner, KEYS, now, origin=origin)
-        _notify_owner(tx, owner, "keys_revoked", "", now)
+        notify_owner(tx, owner, "keys_revoked", "", now)
 
 
 def grant(
@@ -198,8 +198,13 @@ def revoke_row(tx: Transaction, origin: Origin, key: Key, now: datetime) -> Key:
     return revoked
 
 
-def _notify_owner(tx: Transaction, owner: str, template: str, name: str, now: datetime) -> None:
-    values = {"name": name, "owner": owner.partition(":")[2]}
+def notify_owner(
+    tx: Transaction, owner: str, template: str, name: str, now: datetime, **values: str
+) -> None:
+    """Queue an email about a key, with a link to the page that lists it."""
+    kind, _, account = owner.partition(":")
+    page = f"/orgs/{account}?show=keys" if kind == "org" else "/dashboard/keys"
+    values |= {"name": name, "owner": account, "link": page}
     mail_queue.queue_for_owner(tx, owner, template, values, now)
 
 
@@ -227,6 +232,4 @@ def _record(
     params = audit_params.key(key) | {"permission": text}
     audit.record(tx, origin, action, params, now, organization=organization)
     if action == "key.grant":
-        page = "/dashboard/keys" if organization is None else f"/orgs/{name}?show=keys"
-        values = {"name": key.name, "owner": name, "link": page}
-        mail_queue.queue_for_owner(tx, key.owner, "key_granted", values, now)
+        notify_owner(tx, key.owner, "key_granted", key.name, now)
