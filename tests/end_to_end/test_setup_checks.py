@@ -99,6 +99,7 @@ def test_a_mix_project_is_not_warned_about_rebar3_or_the_plain_setup(world, lapt
 @pytest.mark.parametrize(("tools", "is_offered"), [(":rebar3", True), (":mix, :rebar3", False)])
 def test_a_new_clone_is_offered_the_ca_for_a_locked_rebar3_dependency(laptop, tools, is_offered):
     laptop.run("rm -r rebar.config ~/.config")
+    laptop.set_up()
     entry = f'"native": {{:hex, :native, "1.0.0", "00", [{tools}], [], "hexpm", "00"}}'
     laptop.write("work/mix.lock", f"%{{\n  {entry},\n}}\n")
     assert ("Make rebar3 trust" in laptop.set_up()) == is_offered

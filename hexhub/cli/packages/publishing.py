@@ -116,7 +116,7 @@ def _rules(options: Options, path: str, given: dict[str, object], as_json: bool)
     rows = [
         (name.replace("_", " "), _setting(setting))
         for name, setting in value.items()
-        if name != "lowering"
+        if name not in ("lowering", "warnings")
     ]
     show(value, as_json, format_table(rows, ("RULE", "VALUE")))
 

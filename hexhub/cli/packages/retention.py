@@ -110,7 +110,8 @@ def _warn_of_lower_defaults(options: Options, where: str, limits: dict[str, int]
 
 def show_change(value: dict[str, Any], as_json: bool, dry_run: bool) -> None:
     """Print the result of `retention set`."""
-    outcome = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
+    first_run = "will be deleted at the first run, in one day, with any that expire by then"
+    outcome = "would be deleted" if dry_run else first_run
     show(value, as_json, f"{_releases(value['going'])} {outcome}{_format_versions(value['going'])}")
 
 

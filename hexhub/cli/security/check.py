@@ -78,7 +78,7 @@ def check(
 
     LOCK is a mix.lock, rebar.lock or manifest.toml. Reports advisories, retirements, removals,
     checksum mismatches and rule violations, each with the lowest fixed version. The hub does not
-    store the file. Set HEX_API_KEY to a key with read access.
+    store the file. Set HEX_API_KEY to a key with api:read.
     """
     access = select_access(options, hub, hex_url=True)
     format = "json" if as_json else format

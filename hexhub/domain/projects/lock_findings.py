@@ -186,7 +186,10 @@ def of_verdict(verdict: Verdict) -> Finding:
     rule = verdict.rule
     kind = "license" if rule is not None and rule.kind == license_rules.KIND else "rule"
     kind, severity = ("cooldown", "low") if verdict.until else (kind, "high")
-    return Finding(kind, severity, rule.id if rule else "", verdict.why)
+    text = verdict.why
+    if rule is not None and rule.kind == "advisory":  # accepting the advisory does not lift it
+        text = f"the rule '{rule.id}' blocks it: {text}"
+    return Finding(kind, severity, rule.id if rule else "", text)
 
 
 def _severity(number: int) -> str:

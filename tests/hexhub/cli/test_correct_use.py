@@ -6,7 +6,8 @@ import json
 import pytest
 
 from hexhub.domain.core import settings
-from hexhub.schema import Setting
+from hexhub.mail.text import render_email
+from hexhub.schema import Mail, Setting
 from hexhub.sites.shared.configuration import rule_effects
 from tests.hexhub.cli.name_scene import scene as scene
 from tests.hexhub.hubs import Person
@@ -75,7 +76,18 @@ async def test_only_a_managed_publishing_field_names_the_file(scene):
     file.write_text("organizations: {acme: {publishing: {secret_scan: block}}}")
     await scene.run(f"apply -f {file}")
     assert (await scene.run("org publishing acme --require-ci-mapping")).err == ""
-    assert "hub.yaml manages" in (await scene.run("org publishing acme --secret-scan warn")).err
+    changed = await scene.run("org publishing acme --secret-scan warn")
+    assert "hub.yaml manages" in changed.err
+    assert "hub.yaml" not in changed.out
+
+
+async def test_the_email_about_an_organization_key_links_to_its_page(scene):
+    await scene.run("key create deploy --org acme")
+    with scene.hub.hub.store.view() as view:
+        mail = next(each for each in view.scan(Mail) if each.values.get("name") == "deploy")
+    email = render_email(mail.template, mail.values, "https://hub")
+    assert email.subject.endswith("for acme")
+    assert "https://hub/orgs/acme?show=keys" in email.text
 
 
 async def test_a_member_without_the_role_is_told_which_one(scene):

@@ -53,6 +53,8 @@ async def test_a_later_advisory_blocks_an_exempted_release(scene, block, despite
     (file := scene.folder / "advisory.json").write_text(json.dumps(record("A-1", "acme/billing")))
     await scene.run(f"advisory import {file}")
     assert await scene.fetch("acme/billing") == 403
+    report = await scene.mara.post("/api/check", data=mix_lock({"acme/billing": "1.0.0"}))
+    assert "the rule 'advisory *' blocks it" in str(report.value["findings"])
     await scene.run(f"rules remove 'allow-despite-{despite} acme/billing'")
 
 
@@ -93,6 +95,7 @@ async def test_one_private_line_names_the_newest_rules_of_a_package(scene):
     await scene.run("rules deny open")
     headers = (await scene.hub.nobody.get("/repo/packages/jason")).headers
     line = "The hub blocks jason 2.0.3 (Lucke 3), 2.0.2 (Lucke 2), 2.0.1 (Lucke 1) and more"
+    line += ". A project on an allowed version needs no change"
     assert headers["X-Hex-Message"] == f'"{line}";level=warn'
     assert headers["Cache-Control"].startswith("private")
     assert "X-Hex-Message" not in (await scene.mara.get("/repo/packages/open")).headers

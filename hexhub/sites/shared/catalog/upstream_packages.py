@@ -64,14 +64,23 @@ def _to_rows(
     )
 
 
+def _tarball_path(release: Release) -> str:
+    return f"tarballs/{release.package}-{release.version}.tar"
+
+
+def is_cached(call: Call, release: Release) -> bool:
+    mirror = call.hub.mirror
+    return mirror is not None and mirror.cached.get(_tarball_path(release)) is not None
+
+
 async def cache_tarball(call: Call, release: Release) -> bytes:
     """Cache a release's tarball and return its checksum. Raises NotFound, RefusedByRule.
 
     Anonymous callers see only cached files and cannot trigger a download.
     """
     mirror = call.hub.mirror
-    path = f"tarballs/{release.package}-{release.version}.tar"
-    if mirror is None or (mirror.cached.get(path) is None and call.actor.anonymous):
+    path = _tarball_path(release)
+    if mirror is None or (call.actor.anonymous and not is_cached(call, release)):
         raise NotFound("The files of this release are not cached yet. Sign in to fetch them.")
     async with mirror.cache.running.without_slow_wait(path):  # a page is useful without its README
         return (await mirror.tarball(release.package, release.version)).row.checksum

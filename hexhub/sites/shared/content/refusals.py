@@ -22,6 +22,7 @@ from hexhub.sites.shared.content import archives
 
 NO_RULES = RuleSet(())
 ANNOUNCED_MAX = 3
+UNAFFECTED = "A project on an allowed version needs no change"
 
 
 class Kind(StrEnum):
@@ -71,7 +72,8 @@ def describe_denials(call: Call, name: str) -> str | None:
         if "*" not in rule.pattern
     ]
     more = " and more" * (len(parts) > ANNOUNCED_MAX)
-    return f"The hub blocks {name} {', '.join(parts[:ANNOUNCED_MAX])}{more}" if parts else None
+    versions = f"{', '.join(parts[:ANNOUNCED_MAX])}{more}"
+    return f"The hub blocks {name} {versions}. {UNAFFECTED}" if parts else None
 
 
 async def _decide(call: Call, wanted: Resource, error: HubError) -> Refusal:

@@ -13,7 +13,13 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
+from hexhub.sites.shared.catalog import (
+    availability,
+    git_releases,
+    package_advisories,
+    upstream_packages,
+    visibility,
+)
 from hexhub.sites.shared.content import attestations
 from hexhub.sites.shared.urls import package_paths, upstream_targets
 from hexhub.sites.web.common import pages, pending_approvals
@@ -127,6 +133,7 @@ async def render_page(
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
     values |= {"error_message": error_message, "errors": errors or {}}
     values |= await TABS[tab](call, found, release, values)
+    values["is_stored"] = found.ours or upstream_packages.is_cached(call, release)
     return pages.page("packages/package.html", **values | dict(more or {}))
 
 

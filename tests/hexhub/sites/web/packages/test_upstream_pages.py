@@ -81,3 +81,12 @@ async def test_the_advisories_tab_shows_upstream_advisories(pair: Pair) -> None:
     assert (
         "high 7.5 Tags &lt;leak&gt; Affected 1.0.0 to 1.1.0 includes 1.0.0 Fixed in 1.2.0" in text
     )
+
+
+@pytest.mark.parametrize("document", ["README", "changelog"])
+async def test_a_cached_release_without_a_document_is_not_called_uncached(pair, document):
+    await pair.publish("bare", "1.0.0", {"lib/bare.ex": b""})
+    browser, path = Browser(pair.hub), f"/packages/bare?show={document.lower()}"
+    assert "not cached yet" in (await browser.get(path)).text
+    assert (await pair.get("/tarballs/bare-1.0.0.tar")).status == 200
+    assert f"No {document}" in (await browser.get(path)).text
