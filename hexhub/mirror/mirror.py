@@ -293,7 +293,9 @@ class Mirror:
         row = self.index.get_any(path)
         if row is None or (row.checksum != served.checksum and row.fetched_at < served.fetched_at):
             self.cache.failures.get(path).unstored = None  # the next attempt stores it again
-            raise Unavailable(f"{path} could not be stored; check the hub's storage and log")
+            raise Unavailable(
+                f"{path} could not be stored; check the hub's free space, storage and log"
+            )
         try:
             await open_referenced(self._storage, row.checksum)
         except Damaged:

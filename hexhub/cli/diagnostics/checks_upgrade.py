@@ -31,6 +31,8 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
         scope = " in the hub's data" if options.is_remote else ""  # the settings were not read
         limit = "docs/reference/upgrade-notes.md lists those that doctor cannot detect"
         yield Finding("upgrade", "ok", f"no outstanding action was detected{scope}; {limit}")
+    else:
+        yield Finding("upgrade", "ok", "no outstanding action was detected")
 
 
 def _first_release(options: Options) -> tuple[int, ...]:

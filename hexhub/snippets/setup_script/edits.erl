@@ -16,9 +16,12 @@ offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profil
             {[], _} -> Organizations;
             _ -> Names
         end,
-    All = mix_edits([Project || #{tool := mix} = Project <- Projects], Listed, Dir, Profile) ++
-        [Edit || #{tool := rebar3} = Project <- Projects, Edit <- rebar3_edits(Project, Listed)],
-    {Private, Edits} = lists:partition(fun(#{kind := Kind}) -> Kind == organization end, All),
+    Mix = mix_edits([Project || #{tool := mix} = Project <- Projects], Listed, Dir, Profile),
+    All = Mix ++ [Edit || #{tool := rebar3} = Project <- Projects, Edit <- rebar3_edits(Project, Listed)],
+    {Private, Planned} = lists:partition(fun(#{kind := Kind}) -> Kind == organization end, All),
+    %% A job cannot commit upgraded lines, and may check that its checkout is unchanged.
+    IsComplete = is_ci() andalso [Edit || #{kind := required} = Edit <- Mix] == [],
+    Edits = Planned -- [Edit || IsComplete, Edit <- Mix],
     Edits == [] andalso print("This project selects the profile.", []),
     Remaining = offer_edits(Edits, "Add these lines to this project?", Options),
     IsDeclined = fun(#{content := Content}) -> Content /= manual end,

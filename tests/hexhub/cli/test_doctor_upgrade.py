@@ -56,7 +56,7 @@ async def remove_a_name_that_exists_upstream(node):
 async def test_a_new_hub_has_no_action_and_no_pending_migration(node):
     value = await report(node)
     assert value["upgrade_actions"] == []
-    assert "upgrade" not in {each["check"] for each in value["findings"]}
+    assert finding(value, "upgrade")["message"] == "no outstanding action was detected"
     assert finding(value, "schema")["level"] == "ok"
     message = finding(value, "schema")["message"]
     assert f"schema {schema.number}, and no migration is pending" in message

@@ -234,6 +234,7 @@ async def test_mirror_stats_count_responses_refusals_and_upstream_requests(
     assert value["refused"] == {"deny": 1}
     # The tarball, and the registry, which was asked whether the tarball has changed.
     assert value["answers"]["refused"] == value["upstream"]["requests"]["wrong"] == 2
+    assert {"hit", "miss"} <= value["answers"].keys()
     metrics = (await node.hub.nobody.get("/metrics")).body.decode().splitlines()
     assert 'hexhub_mirror_refused_total{kind="deny"} 1.0' in metrics
     assert 'hexhub_mirror_answers_total{state="refused"} 2.0' in metrics

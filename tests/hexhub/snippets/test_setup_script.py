@@ -197,6 +197,16 @@ def test_a_library_that_cannot_be_edited_is_reported_as_public(machine):
     assert "was not changed" not in printed
 
 
+def test_a_ci_job_does_not_upgrade_a_working_project(machine):
+    write(machine, {"mix.exs": project()})
+    machine.run(f"CI=true {EDIT}")
+    current = read(machine, "config/config.exs")
+    older = current.replace("Process.put(:hub_selected, true)", "")
+    write(machine, {"config/config.exs": older})
+    machine.run(f"CI=true {EDIT}")
+    assert read(machine, "config/config.exs") == older != current
+
+
 MANUAL = {
     "computed options": ("mix.exs", module("def project, do: Keyword.new(app: :shop)")),
     "shared list": (

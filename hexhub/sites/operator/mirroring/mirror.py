@@ -285,7 +285,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
         "quota": mirror.quota,
         "removed_upstream": mirror.cached.removed_count,
-        "answers": dict(mirror.cache.answers),
+        "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],

@@ -68,7 +68,10 @@ async def test_each_request_is_counted_once(tmp_path, mode):
         assert sum((Counter(row.packages) for row in stored(hub)), Counter()) == {"oak": 10}
         assert f'"hits">{1 - states["miss"] / states.total():.0%}<' in page
         admin = await hub.key("root", "admin")
-        assert (await admin.get("/api/admin/mirror/stats")).value["answers"] == states
+        assert (await admin.get("/api/admin/mirror/stats")).value["answers"] == {
+            "hit": 0,
+            "miss": 0,
+        } | states
         metric = f'hexhub_mirror_answers_total{{state="hit"}} {states["hit"]}.0'
         assert metric in (await hub.nobody.get("/metrics")).body.decode()
 
