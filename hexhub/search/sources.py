@@ -75,6 +75,8 @@ def _item(row: object) -> Item | None:
         return None
     text = row.get("doc") or row.get("content") or ""
     parent = row.get("parentTitle")
+    if parent and isinstance(text, str):
+        text = text.rsplit("\nSynonyms:\n", 1)[0]  # Gleam repeats the title for its own search
     if isinstance(parent, str) and parent and parent not in title:
         title = f"{parent}.{title}"
     kind = row.get("type")

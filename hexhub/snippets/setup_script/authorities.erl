@@ -75,7 +75,8 @@ offer_rebar3_authorities(Dir, #{id := Id, authorities := Authorities}, Options) 
                     Entries = [{'Certificate', Der, not_encrypted} || Der <- Authorities],
                     write(rebar3_authorities(Id), public_key:pem_encode(Entries)),
                     rebuild_bundles(Dir),
-                    Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]);
+                    Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]),
+                    IsOffered andalso Current /= Bundle andalso print("Updated ~ts.", [Config]);
                 false ->
                     IsOffered andalso warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
             end;

@@ -172,3 +172,12 @@ async def test_search_excerpts_omit_markdown_syntax(populated_hub: TestHub, mara
         "Glow See Glow.fade/2 and the guide, a lamp. Glow.fade(:lamp) "
         "Careful with snake_case and 2 * 3."
     )
+
+
+async def test_a_gleam_excerpt_omits_the_generated_synonyms(populated_hub, mara):
+    doc = "Reconciles accounts.\nSynonyms:\nledger.balance\nledger balance"
+    item = {"parentTitle": "ledger", "title": "balance", "ref": "ledger.html#balance", "doc": doc}
+    files = {"index.html": b"x", "search-data.json": json.dumps({"items": [item]}).encode()}
+    await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
+    (hit,) = await find_hits(populated_hub, "ledger balance")
+    assert "".join(hit.excerpt) == "Reconciles accounts."
