@@ -56,7 +56,9 @@ def accept(node: Node, connection_for: Callable[[str], asyncio.Protocol]) -> Non
     node.streams.serve(SERVICE, serve)
 
 
-async def forward(call: Call, name: str) -> StreamResponse:
+async def forward(
+    call: Call, name: str, extra_headers: Mapping[str, str] | None = None
+) -> StreamResponse:
     """Send the request to the member `name` and stream its response.
 
     Raises NotFound, MemberTooOld or Unavailable if nothing was sent, and NoResponse afterward.
@@ -89,7 +91,9 @@ async def forward(call: Call, name: str) -> StreamResponse:
             )
         )
         try:
-            response = await stack.enter_async_context(await _send(call, session))
+            response = await stack.enter_async_context(
+                await _send(call, session, extra_headers or {})
+            )
         except (aiohttp.ClientError, OSError) as error:
             # Not 503, which allows a load balancer to repeat the request.
             raise NoResponse(
@@ -108,9 +112,11 @@ def _find_member(node: Node, name: str) -> Member:
     return members[name]
 
 
-async def _send(call: Call, session: aiohttp.ClientSession) -> aiohttp.ClientResponse:
+async def _send(
+    call: Call, session: aiohttp.ClientSession, extra_headers: Mapping[str, str]
+) -> aiohttp.ClientResponse:
     request = call.request
-    headers = _end_to_end(request.headers)
+    headers = _end_to_end(request.headers) | _end_to_end(extra_headers)
     body: bytes | AsyncIterator[bytes] | None = None
     if request.body_exists and bodies.kind(request) is None:
         body = bodies.stream(request)
@@ -140,7 +146,7 @@ class _Relayed(Streamed):
         )
         self.headers.popall("Set-Cookie", None)  # the only header that is repeated
         for cookie in response.headers.getall("Set-Cookie", ()):
-            self.headers.add("Set-Cookie", cookie)
+            self.cookies.load(cookie)  # where a pipeline looks before it sets a default
         self._opened = opened
 
     async def prepare(self, request: BaseRequest) -> Any:

@@ -12,13 +12,13 @@ from hexhub.backup.folder import run_in_thread
 from hexhub.backup.schedule import Schedule, require_schedule
 from hexhub.domain.core import audit
 from hexhub.domain.operations import backups
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import HubError, MemberTooOld, NotFound, Unavailable
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import describe
-from hexhub.sites.web.admin import jobs, pipeline, usage
+from hexhub.sites.web.admin import backup_forwarding, jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
 from hexhub.storage import location_state
@@ -35,7 +35,7 @@ routes = Routes(pipeline.administration)
 
 @routes.get("/backups", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
-    """List this node's backups, newest first, and the latest result on each node."""
+    """List the backups of the member that ran the latest one, and each node's latest result."""
     hub, schedule = call.hub, call.hub.backups
     files, location = [], None
     try:
@@ -48,6 +48,12 @@ async def show(call: Call) -> StreamResponse:
         location = location_state.inaccessible("the backup destination did not respond in time")
     except (HubError, OSError) as error:
         location = location_state.inaccessible(describe(error))
+    holder_problem = None
+    if holder := backup_forwarding.find_other_holder(call, [each.name for each in files]):
+        try:
+            return await backup_forwarding.forward_page(call, holder)
+        except (MemberTooOld, Unavailable) as error:
+            holder_problem = str(error)
     with hub.store.view() as view:
         outcomes = sorted(backups.outcomes(view).items())
     status = hub.node.status()
@@ -60,6 +66,8 @@ async def show(call: Call) -> StreamResponse:
         tables_only=isinstance(schedule, DirectorySchedule) and schedule.tables_only,
         location=location,
         outcomes=outcomes,
+        holder=holder,
+        holder_problem=holder_problem,
         node=status.node,
         leader=status.leader,
         several=len(status.members) > 1,
@@ -67,6 +75,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/new", allow=pipeline.WRITE_ACCESS)
+@backup_forwarding.on_named_member
 async def create(call: Call) -> StreamResponse:
     """Create a backup now, in the background."""
     hub, schedule = call.hub, _schedule(call)
@@ -86,6 +95,7 @@ async def create(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/verify", allow=pipeline.WRITE_ACCESS)
+@backup_forwarding.on_named_member
 async def verify(call: Call) -> StreamResponse:
     """Verify every hash in a backup, in the background."""
     schedule, name = _schedule(call), form_text(call, "file")
@@ -98,6 +108,7 @@ async def verify(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/download", allow=pipeline.WRITE_ACCESS)
+@backup_forwarding.on_named_member
 async def download(call: Call) -> StreamResponse:
     """Send the file. It contains everything, so the audit log records the download."""
     schedule = _schedule(call)

@@ -9,7 +9,11 @@ from contextlib import AsyncExitStack
 import pytest
 import pytest_asyncio
 
+from hexhub.backup.directory import DirectorySchedule
+from hexhub.domain.accounts import sessions
 from hexhub.domain.operations import jobs
+from hexhub.http import forwarding
+from hexhub.sites.web.common import flash
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.web.admin.cluster_members import running_member
 from tests.ports import free_ports
@@ -77,7 +81,54 @@ async def test_job_status_is_visible_on_other_nodes(two: tuple[Browser, Browser]
     assert "<dd>a</dd>" in page  # the node that made it
     backups = (await there.get("/admin/backups")).text
     assert backups.count("badge good") == 1
-    assert "No backups yet" in backups  # the file lies at the other node
+    assert "backups stored on a." in backups
+
+
+async def back_up(browser: Browser) -> bytes:
+    hub = browser.hub.hub
+    assert isinstance(hub.backups, DirectorySchedule)
+    entries = await hub.backups.entries()
+    name = entries[-1].name if entries else (await hub.backups.run(hub.backup_source())).file
+    return hub.backups.find(name).read_bytes()
+
+
+async def test_backup_forms_run_on_the_member_with_the_archive(
+    two: tuple[Browser, Browser],
+) -> None:
+    here, there = two
+    archive = await back_up(here)
+    page = await there.get("/admin/backups")
+    download = "/admin/backups/download"
+    assert (await there.submit(page, download)).answer.body == archive
+    assert (await there.submit(page, download, "csrf")).status == 403
+    assert (await there.submit(page, download, node="unknown")).status == 404
+    assert (await Browser(there.hub).submit(page, download)).status == 403
+    sent = await there.submit(page, "/admin/backups/verify")
+    job = (await there.get(sent.location)).text
+    assert "<dd>a</dd>" in job
+    assert flash.DEFAULT not in job
+
+
+async def test_a_forwarded_download_needs_a_recent_sign_in(
+    two: tuple[Browser, Browser], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    here, there = two
+    await back_up(here)
+    monkeypatch.setattr(sessions, "is_recently_confirmed", lambda *_: False)
+    sent = await there.send("/admin/backups", "/admin/backups/download")
+    assert sent.location == "/login/confirm?return=/admin/backups"
+
+
+async def test_the_backup_page_names_an_unreachable_member(
+    two: tuple[Browser, Browser], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    here, there = two
+    await back_up(here)
+    monkeypatch.setattr(forwarding, "SERVICE", "not served")
+    text = " ".join((await there.get("/admin/backups")).text.split())
+    assert "a is unreachable" in text
+    assert "hexhub backup list</code> on a" in text
+    assert "No backups yet" not in text
 
 
 async def test_the_overview_shows_both_members(two: tuple[Browser, Browser]) -> None:
