@@ -14,7 +14,7 @@ import pytest
 
 from tests.hexhub.packages import package
 from tests.ports import free_ports
-from tests.support.members import MemberNode, Members
+from tests.support.members import MemberNode, Members, start as start_cluster
 from tests.support.node import ROOT
 from tests.support.polling import until
 
@@ -140,6 +140,38 @@ def test_the_documented_commands_replace_a_dead_node(site):
     new.command(*wait)
     assert len(first.state()["members"]) == 3
     site.assert_one_hub([first, third, new])
+
+
+def test_the_documented_commands_replace_and_add_nodes_with_discovery(site, tmp_path):
+    (folder := tmp_path / "discovery").mkdir()
+    first, dead, third = cluster = start_cluster(folder, 3, **SETTINGS)
+    with ExitStack() as stack:
+        for each in cluster:
+            stack.callback(each.kill)
+        cluster.wait_until_healthy()
+        dead.kill()
+        remove = site.command("cluster-recovery.md", "Replace a dead node", "cluster remove")
+        until(lambda: third.try_command(*remove).code == 0, "the removal")
+        nodes, listed, (port,) = [first, third], dead.environment["CLUSTER_NODES"], free_ports(1)
+        for name, section, cluster_port, entry in (
+            (
+                "hub2",
+                ("cluster-recovery.md", "Replace a dead node"),
+                dead.environment["CLUSTER_PORT"],
+                "",
+            ),
+            ("hub4", ("cluster.md", "Add nodes"), str(port), f",hub4@127.0.0.1:{port}"),
+        ):
+            settings = SETTINGS | {
+                "CLUSTERING_ENABLED": "true",
+                "CLUSTER_NODES": listed + entry,
+                "CLUSTER_PORT": cluster_port,
+            }
+            nodes.append(
+                Node(folder / f"new-{name}", name, settings, site.command(*section, "serve"))
+            )
+            stack.callback(nodes[-1].kill)
+            Members(nodes).wait_until_healthy()
 
 
 def test_the_documented_commands_restore_an_intact_cluster(site):
