@@ -135,7 +135,9 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} does not own its backup destination: run hexhub doctor"}
       - alert: HexHubMailsWait
-        expr: hexhub_mails_waiting{job="hexhub"} > 50
+        expr: >-
+          hexhub_mails_waiting{job="hexhub"} > 50
+          unless on (namespace, hub) max by (namespace, hub) (hexhub_smtp_configured{job="hexhub"}) == 0
         for: 30m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} emails are queued: check SMTP_URL"}

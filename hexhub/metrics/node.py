@@ -99,6 +99,9 @@ class NodeCollector(Collector):
         if self._summed:
             yield from self._objects()
         yield from self._queues(self.hub)
+        yield _gauge(
+            "hexhub_smtp_configured", "1 if this node has a mail server.", self.hub.sender.enabled
+        )
         if self.listening is not None:
             yield from _connections(self.listening)
         if self.backups is not None:

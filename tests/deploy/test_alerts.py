@@ -148,6 +148,12 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
         hexhub_backup_last_success_timestamp_seconds{{{replica}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{other}}} 0
+        hexhub_mails_waiting{{{replica}}} 51
+        hexhub_mails_waiting{{{other}}} 51
+        hexhub_mails_waiting{{job="hexhub",hub="older"}} 51
+        hexhub_smtp_configured{{{voter}}} 1
+        hexhub_smtp_configured{{{replica}}} 0
+        hexhub_smtp_configured{{{other}}} 0
         hexhub_settings_conflicts{{{voter}}} 2
         hexhub_settings_conflicts{{{other}}} 0
         hexhub_node_started_stale{{{voter}}} 0
@@ -170,6 +176,8 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
     """
     expected = {
         ("HexHubReplicaStale", "a"),
+        ("HexHubMailsWait", "a"),
+        ("HexHubMailsWait", "older"),
         ("HexHubUpstreamAway", "a"),
         ("HexHubUpstreamSignatureFailure", "b"),
         ("HexHubNoLeader", "b"),

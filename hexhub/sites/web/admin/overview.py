@@ -131,7 +131,9 @@ def format_live_metrics(hub: Hub, sums: usage.Sums, metrics: Metrics) -> dict[st
     """Format this node's current figures, and its counts since startup."""
     status = hub.node.status()
     counts = [
-        (key[2], int(sum(times[:-1]))) for key, times in metrics.tallies.sums.requests.items()
+        (key[2], int(sum(times[:-1])))
+        for key, times in metrics.tallies.sums.requests.items()
+        if not key[0].startswith("/health")  # probes receive 503 during every normal startup
     ]
     found: dict[str, Value] = {
         "requests": short(sum(count for _, count in counts)),

@@ -33,6 +33,7 @@ class Figure:
     svg: Markup
     totals: dict[str, str]
     days: dict[date, list[str]]
+    note: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +78,14 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
         ),
         _figure("Storage", f"size per day{trend}", STORAGE, stored, stored_now, size),
         _figure("Publishes", "uploads per day", {PUBLISHES: "Publishes"}, counts, totals),
-        _figure("Refusals", "requests per day", REFUSALS, counts, totals),
+        _figure(
+            "Refusals",
+            "requests per day",
+            REFUSALS,
+            counts,
+            totals,
+            note="Excludes mix builds that fail because the registry omits a blocked release.",
+        ),
     ]
     return Usage(figures, packages.most_common(PACKAGES_SHOWN), True, None in rows.values())
 
@@ -89,6 +97,7 @@ def _figure(
     days: Days,
     totals: Mapping[str, int],
     format_value: Callable[[int], str] = "{:,}".format,
+    note: str = "",
 ) -> Figure:
     def select(values: Mapping[str, int]) -> dict[str, int]:
         return {label: values.get(name, 0) for name, label in series.items()}
@@ -106,4 +115,5 @@ def _figure(
             day: list(map(format_value, values.values())) if values else ["no data"] * len(series)
             for day, values in selected.items()
         },
+        note,
     )

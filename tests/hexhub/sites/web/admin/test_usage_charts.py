@@ -1,5 +1,6 @@
 """The overview's totals and hit rate equal what the clients received."""
 
+import re
 from collections import Counter
 
 import pytest
@@ -141,3 +142,25 @@ async def test_a_day_retains_only_the_most_used_packages(hub):
         hub.hub.counters.add_to_total(daily_usage.CACHE, now, number, f"{number:0255}")
     await hub.hub.counters.flush()
     assert min(stored(hub)[0].packages.values()) == daily_usage.PACKAGES_MAX + 1
+
+
+async def test_the_request_figures_exclude_health_probes(hub):
+    await hub.user("root", admin=True, password="a good password")
+    browser = Browser(hub)
+    await browser.sign_in("root", "a good password")
+
+    async def figures():
+        text = (await browser.get("/admin")).text
+        return map(int, re.findall(r'data-number="(?:requests|errors)"[^>]*>\s*(\d+)', text))
+
+    requests, errors = await figures()
+    for path in ("/health", "/health/live", "/health/read", "/health/ready"):
+        await hub.nobody.get(path)
+    assert tuple(await figures()) == (requests + 1, errors)
+
+
+async def test_the_storage_and_refusal_figures_state_their_omissions(hub):
+    await (await hub.user("mara")).publish(package("oak"))
+    text = await overview(hub)
+    assert "storage without published docs" in text
+    assert "Excludes mix builds" in text
