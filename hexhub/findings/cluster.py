@@ -17,7 +17,8 @@ SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
 REFUSED = "see docs/operations/cluster.md#error-messages"
 REACH = (
     "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
-    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES"
+    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES. "
+    "If it is lost, see docs/operations/cluster-recovery.md#replace-a-node"
 )
 PROBES_S = 25.0
 """How long to wait for the members' probes. Long enough for one that hangs twice."""

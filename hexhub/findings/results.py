@@ -14,6 +14,7 @@ import msgspec
 from hexhub.clock import Clock
 from hexhub.findings.backups import NOT_SCHEDULED
 from hexhub.findings.catalog import SOURCES, Check, Cost, Source
+from hexhub.findings.cluster import REACH
 from hexhub.findings.finding import Finding, by_severity, merge_identical, unchecked
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import NEVER
@@ -76,8 +77,9 @@ class Findings:
 
         `hide_names` is for a caller whose permissions cannot be confirmed.
         """
-        others = (replace(each, is_local=False) for each in self._of_other_members())
-        found = [*self._own(), *others]
+        found = list(self._own())
+        failed = {each.about for each in found if each.level == "bad"}
+        found += (replace(each, is_local=False) for each in self._of_other_members(failed))
         if hide_names:
             hidden = "the details are hidden until this node reaches a leader"
             found = [
@@ -101,7 +103,7 @@ class Findings:
         if not is_complete:
             yield _unchecked_member(name, "some of its checks have no current result")
 
-    def _of_other_members(self) -> Iterator[Finding]:
+    def _of_other_members(self, failed: set[str]) -> Iterator[Finding]:
         node, received, now = self._health.node, self.received(), self._clock.monotonic()
         for member in node.members():
             # Replicas do not connect to each other.
@@ -114,8 +116,8 @@ class Findings:
             elif member.reachable:
                 version = member.version or "unknown"
                 yield _unchecked_member(name, f"it has sent no results (version {version})")
-            else:
-                yield _unchecked_member(name, "it is unreachable")
+            elif f"member {name}" not in failed:
+                yield replace(_unchecked_member(name, "it is unreachable"), fix=REACH)
 
     def received(self) -> dict[str, SharedFindings]:
         """Return the other members' current reports, with the findings' times on this clock."""

@@ -24,7 +24,10 @@ def check_sharing(status: dict[str, Any]) -> Iterator[Finding]:
         yield Finding(about, "bad", status["problem"], SHARE)
     elif status["sharing"] == "verified" and status["members"]:
         names = ", ".join(each["name"] for each in status["members"])
-        yield Finding(about, "ok", f"verified with {names}")
+        if all(each["storage"] == "local" for each in status["members"]):
+            yield Finding(about, "ok", f"not needed: local storage is replicated with {names}")
+        else:
+            yield Finding(about, "ok", f"verified with {names}")
     for member in status["members"]:
         if member["sharing"] == "unverified":
             yield Finding(about, "note", f"not verified: {member['detail']}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import datetime
 from typing import Any
 
 from hexhub.findings.finding import Finding
@@ -49,9 +50,11 @@ def describe_comparison(value: dict[str, Any]) -> Finding:
         return Finding("tables", "ok", "no damage found at startup")
     if missing := value["not_compared"]:
         listed = ", ".join(f"{name} ({why})" for name, why in missing.items())
-        problem = f"not compared: {listed}" if value["checked_at"] else "not compared yet"
-        return Finding(
-            "tables", "note", problem, "run `hexhub tables check` when all members are up"
-        )
+        problem = "not compared yet"
+        if value["checked_at"]:
+            at = datetime.fromisoformat(value["checked_at"])
+            problem = f"not compared in the last check, at {at:%Y-%m-%d %H:%M} UTC: {listed}"
+        fix = "for a current result, run `hexhub tables check` while all members are up"
+        return Finding("tables", "note", problem, fix)
     result = "intact" if value["comparison"] == "single" else "equal on all members"
     return Finding("tables", "ok", f"{result} at entry {value['index']}, {value['checked_at']}")

@@ -94,6 +94,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     assert "hexpm/relicensed 1.0.0-rc.1" in text
     assert f"actions for {__version__}" in text
     assert "](" not in text
+    assert text.count("deny denied") == 1
     assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)
     assert {path: path.read_bytes() for path in read_files(tmp_path / "data")} == before
 

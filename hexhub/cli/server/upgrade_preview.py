@@ -23,6 +23,7 @@ from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import HubError, NotFound
+from hexhub.formats.configuration.rule_names import cite
 from hexhub.local.ownership import restore_ownership
 from hexhub.mirror.operations import blocked_preview
 from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
@@ -154,7 +155,7 @@ def _table(releases: list[CachedRelease]) -> Iterator[str]:
         (
             f"{each.repository}/{each.package} {each.version}",
             f"{each.last_used:%Y-%m-%d}",
-            ": ".join(filter(None, (each.rule, each.reason))),
+            cite(each.rule, each.reason or "") if each.rule else each.reason or "",
         )
         for each in releases[:SHOWN_MAX]
     ]

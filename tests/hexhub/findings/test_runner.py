@@ -134,5 +134,11 @@ async def test_members_share_and_renew_their_findings_without_a_write(cluster):
         await own.aclose()
         await members[2].stop()
         del second.tasks.statuses["email"]
-        expected = {("member hub3", "bad", "hub3"), ("member hub3", "unchecked", "hub3")}
+        expected = {("member hub3", "bad", "hub3")}
         await eventually(lambda: problems(first) == problems(second) == expected)
+
+        # Until the check of the members has a result, the missing report is listed instead.
+        before_checks = results.Findings(first.health, first.clock)
+        for findings, severity in ((first.findings, "bad"), (before_checks, "unchecked")):
+            (dead,) = (each for each in findings.current() if each.check == "member hub3")
+            assert (dead.severity, "cluster-recovery.md" in dead.fix) == (severity, True)
