@@ -10,7 +10,9 @@ from tests import programs
 from tests.ci.selection import Selection
 
 ROOT = Path(__file__).parents[1]
-EXTENDED = "extended and (smoke or not release) and not long"
+QUICK = "(smoke or not release) and not long"
+"""The default and extended tiers."""
+EXTENDED = f"extended and {QUICK}"
 """The marker expression of `scripts/test.sh --extended`."""
 DEFAULT = f"not {EXTENDED}"
 """The marker expression in pyproject.toml."""
@@ -46,7 +48,7 @@ def _starts_processes(path):
 
 
 def _is_quick_run(config):
-    return config.option.markexpr in (DEFAULT, EXTENDED)
+    return config.option.markexpr in (DEFAULT, EXTENDED, QUICK)
 
 
 def pytest_configure(config):
@@ -56,6 +58,8 @@ def pytest_configure(config):
         ROOT / "tests" in path.parents for path in paths
     ):
         config.option.markexpr = "not long"
+    elif _is_quick_run(config) and (config.option.keyword or config.getoption("lf", False)):
+        config.option.markexpr = QUICK  # a named or failed case may be in either tier
 
 
 def pytest_terminal_summary(terminalreporter, config):

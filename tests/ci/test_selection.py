@@ -90,3 +90,12 @@ def test_a_selection_runs_only_its_tests_and_ci_prints_the_slowest_files(tmp_pat
     output = run_pytest(f"--selection={tmp_path / 'list'}", CI="true")
     assert re.search(r"^1 passed", output.text, re.M), output.text
     assert re.search(rf"slowest files.*\n +\d+ s  {file}\n", output.text)
+
+
+@pytest.mark.release
+def test_the_default_tier_has_one_case_of_a_matrix_unless_it_is_named(tmp_path):
+    name = "test_a_cached_release_without_a_document_is_not_called_uncached"
+    (tmp_path / "list").write_text(f"tests/*/test_upstream_pages.py::{name}")
+    selection = f"--selection={tmp_path / 'list'}"
+    (first,), (second,) = collect(selection), collect(selection, "-m", tiers.EXTENDED)
+    assert collect(selection, "-k", name) == [first, second]
