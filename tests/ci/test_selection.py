@@ -94,8 +94,9 @@ def test_a_selection_runs_only_its_tests_and_ci_prints_the_slowest_files(tmp_pat
 
 @pytest.mark.release
 def test_the_default_tier_has_one_case_of_a_matrix_unless_it_is_named(tmp_path):
-    name = "test_a_cached_release_without_a_document_is_not_called_uncached"
-    (tmp_path / "list").write_text(f"tests/*/test_upstream_pages.py::{name}")
+    name = "test_search_lists_the_topic_page_first"
+    (tmp_path / "list").write_text(f"tests/*/test_manual_search.py::{name}")
     selection = f"--selection={tmp_path / 'list'}"
-    (first,), (second,) = collect(selection), collect(selection, "-m", tiers.EXTENDED)
-    assert collect(selection, "-k", name) == [first, second]
+    (first,), others = collect(selection), collect(selection, "-m", tiers.EXTENDED)
+    assert others
+    assert collect(selection, "-k", name) == [first, *others]

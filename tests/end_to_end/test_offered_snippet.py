@@ -35,10 +35,13 @@ def settings(upstream, tmp_path_factory):
     return mirroring(upstream.url, key)
 
 
-@pytest.mark.parametrize("path", ["", "/repo"], ids=["transparent", "merged"])
+@pytest.mark.parametrize("path", ["/repo", ""], ids=["merged", "transparent"])
 def test_mix_installs_the_offered_dependency_snippet(node, upstream, tmp_path, path):
     node.command("rules", "cooldown", "7d")
     node.command("rules", "allow", "elm", "--version", "< 1.2.0")
+    # The page adds a bound only on a hub whose clients use the transparent mirror.
+    fetched = node.request("GET", f"{path}/packages/elm", headers={"user-agent": "Hex/2.6.0"})
+    assert fetched.status == 200
     page = node.request("GET", "/packages/elm", headers={"Accept": "text/html"}).body.decode()
     (markup,) = re.findall(r'aria-label="mix.exs"[^>]*>(.*?)</pre>', page)
     line = unescape(re.sub("<[^>]*>", "", markup))
