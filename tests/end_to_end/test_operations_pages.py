@@ -32,8 +32,8 @@ def test_documented_installation_and_storage_commands_work(
     node = RunningNode(tmp_path, {**bucket, "STORAGE_TYPE": "local"})
     result = {}
     try:
-        node.create_user("mara")
-        node.must_publish(package("one"), node.create_key("mara", "api"))
+        node.create_user("olaf")
+        node.must_publish(package("one"), node.create_key("olaf", "api"))
         pages = ("install", "reverse-proxy", "storage", "storage-verification")
         for line in (line for page in pages for line in lines(f"operations/{page}.md")):
             if line.startswith(ELSEWHERE) or line == "hexhub serve":  # it runs already
@@ -53,7 +53,7 @@ def test_documented_installation_and_storage_commands_work(
         (Path(node.environment["DATA_DIR"]) / "storage").rename(tmp_path / "aside")
         node.restart()
         assert node.request("GET", "/tarballs/one-1.0.0.tar").body == package("one")
-        assert node.command("user", "disable", "mara")
+        assert node.command("user", "disable", "olaf")
     finally:
         assert node.stop() == 0
     assert os.listdir(tmp_path / "aside")
