@@ -147,6 +147,7 @@ NOT_CHANGES = {
     "events.announce": "is for what nobody did",
     "events.queue": "follows from a record",
     "expiring_keys.notify_owners": "announces what nobody did",
+    "keys.notify_owner": "follows from a change",
     "expiry.delete_expired": "old rows",
     "batches.record_failure": "the progress of a job",
     "batches.run_batch": "each operation writes its own records",
