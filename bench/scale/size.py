@@ -34,7 +34,7 @@ MEGABYTE = 1 << 20
 
 
 class Probe:
-    """Asks for one package again and again beside other work: the longest wait is the stall."""
+    """Requests one package repeatedly during other work. The longest wait is the stall."""
 
     def __init__(self, port: int, path: str) -> None:
         self.took: list[float] = []

@@ -41,7 +41,7 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
             "backup retention",
             "bad",
             warning,
-            "see docs/operations/backup.md#incremental-backups-to-s3",
+            "see docs/reference/backup.md#failures",
         )
     place, author = f"in {status['location']}", status.get("latest_node")
     is_listed = any(each["name"] == latest.get("file") for each in status["backups"])
