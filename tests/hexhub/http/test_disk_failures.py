@@ -65,8 +65,9 @@ async def test_a_cached_download_fails_before_its_headers(hub, mara, monkeypatch
 async def test_an_archive_that_cannot_be_unpacked_is_unavailable(hub, mara, path):
     for version in ("1.0.0", "1.1.0"):
         await mara.publish(package("oak", version))
-    assert (await mara.post(f"{RELEASE}/docs", data=docs())).status == 201
     with inaccessible(folder := hub.folder / "data/unpacked"):
+        # Uploaded only now, because the search index unpacks new docs in the background.
+        assert (await mara.post(f"{RELEASE}/docs", data=docs())).status == 201
         assert_unavailable(hub, await hub.nobody.get(path, accept="text/html"), folder)
     assert (await hub.nobody.get(path, accept="text/html")).status == 200
 
