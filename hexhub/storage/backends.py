@@ -10,6 +10,7 @@ from typing import NamedTuple
 from hexhub.errors import StorageFull
 from hexhub.storage import Storage
 from hexhub.storage.custom import CustomStorage
+from hexhub.storage.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
@@ -100,7 +101,7 @@ async def is_caching_paused(storage: Storage) -> bool:
 
 async def require_room_to_cache(storage: Storage) -> None:
     """Raise StorageFull for a mirrored file that needs `put`, because it is pinned or indexed."""
-    if await is_caching_paused(storage):
+    if cache_purpose() is Purpose.CACHE and await is_caching_paused(storage):
         raise StorageFull("caching is paused to leave room for publishing; free some disk space")
 
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextvars import ContextVar
 from enum import IntEnum
 from pathlib import Path
 
@@ -32,10 +33,28 @@ class Purpose(IntEnum):
 
     PUBLISH = 0
     COPY = 1
-    """A copy of a hosted object, or one that a replica needs for a read."""
+    """A copy of a hosted object, one that a replica needs for a read, or a prefetched file."""
     CACHED_COPY = 2
     """It has more room than CACHE, so that members with equal disks store the same objects."""
     CACHE = 3
+
+
+_cache_purpose = ContextVar("cache_purpose", default=Purpose.CACHE)
+
+
+def cache_purpose() -> Purpose:
+    """Return the purpose of the files that the current task caches."""
+    return _cache_purpose.get()
+
+
+@contextmanager
+def caching_on_request() -> Iterator[None]:
+    """Let an operator's command, and the downloads that it starts, cache files during a pause."""
+    token = _cache_purpose.set(Purpose.COPY)
+    try:
+        yield
+    finally:
+        _cache_purpose.reset(token)
 
 
 class DiskReserve:

@@ -35,7 +35,7 @@ from hexhub.errors import NotFound
 from hexhub.storage import Spooled, marker_files
 from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.disk_errors import translate_write_error
-from hexhub.storage.disk_reserve import DiskReserve, Purpose
+from hexhub.storage.disk_reserve import DiskReserve, cache_purpose
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
 from hexhub.storage.guard import Guard
 from hexhub.storage.write_check import WriteCheck
@@ -233,12 +233,12 @@ class LocalStorage:
 
     async def keep(self, spooled: Spooled) -> None:
         """Like `put`, but raise StorageFull while there is still room for publishing."""
-        async with self.reserve.claim_spooled([spooled], Purpose.CACHE):
+        async with self.reserve.claim_spooled([spooled], cache_purpose()):
             await self.put(spooled)
 
     async def keep_many(self, objects: Sequence[Spooled]) -> None:
         """Like `keep`, for small objects."""
-        async with self.reserve.claim_spooled(objects, Purpose.CACHE):
+        async with self.reserve.claim_spooled(objects, cache_purpose()):
             await self.put_many(objects)
 
     async def renew(self, checksum: bytes, size: int) -> bool:

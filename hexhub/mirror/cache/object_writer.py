@@ -8,9 +8,12 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from contextlib import suppress
+from contextvars import Context
 
+from hexhub.errors import StorageFull
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.batches import BatchStorage
+from hexhub.storage.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.spool import Spool
 from hexhub.timings import Timings
 
@@ -62,8 +65,14 @@ class ObjectWriter:
             if not can_wait:
                 self.hurry()
             if self._writing is None or self._writing.done():
-                self._writing = loop.create_task(self._write(self._batches))
-            await stored
+                # A batch has the files of all callers, so it must not inherit this one's purpose.
+                self._writing = loop.create_task(self._write(self._batches), context=Context())
+            try:
+                await stored
+            except StorageFull:
+                if cache_purpose() is Purpose.CACHE:
+                    raise
+                await self._storage.keep(spooled)
         finally:
             self.pending -= 1
             self._pending_bytes -= spooled.size

@@ -28,6 +28,7 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
+from hexhub.storage.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unstored import HELD_FOR_S, OpenFile
 
@@ -185,6 +186,8 @@ class FileStorer:
 
     def unstored(self, path: str) -> CachedFile | None:
         """Return a file that storage just refused, for a client that retries after a timeout."""
+        if cache_purpose() is not Purpose.CACHE:  # a prefetch has more room than the refused write
+            return None
         row = self._failures.get(path).unstored
         if row is None or not 0 <= (self._now() - row.fetched_at).total_seconds() < HELD_FOR_S:
             return None

@@ -455,6 +455,35 @@ async def test_add_fails_if_the_storage_rejects_a_file(world, monkeypatch):
     assert (done.code, "oak-1.0.0.tar could not be stored" in done.out) == (1, True), done
 
 
+@pytest.mark.parametrize("size", [10, 2 << 20])
+async def test_add_and_import_store_files_while_caching_is_paused(world, monkeypatch, size):
+    text = random.Random(0).randbytes(size).hex()
+    for name in ("oak", "elm"):
+        assert (await world.author.publish(package(name, text=text))).status == 201
+    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    node, offline = await world.hub(), await world.hub(offline=True)
+    index = node.hub.hub.mirror.index
+
+    async def is_cached_by_download(name):
+        path = f"tarballs/{name}-1.0.0.tar"
+        assert (await node.hub.nobody.get(f"/{path}")).status == 200
+        await index.wait_until_all_stored()
+        return index.get(path) is not None
+
+    assert not await is_cached_by_download("oak")
+    await succeed(node, "add", "oak")
+    assert not await is_cached_by_download("elm")
+    await succeed(offline, "import", await world.export(node))
+    assert (await offline.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
+
+
+async def test_add_leaves_the_reserve_of_the_data_directory(world, monkeypatch):
+    await world.publish("oak")
+    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 70 << 20)
+    done = await (await world.hub())("mirror", "add", "oak")
+    assert (done.code, "could not be stored" in done.out) == (1, True), done
+
+
 async def test_add_and_export_replace_a_lost_object(world):
     await world.publish("oak")
     node = await world.hub()

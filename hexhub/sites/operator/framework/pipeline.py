@@ -26,6 +26,7 @@ from hexhub.sites.operator.framework.error_details import explain_error
 from hexhub.sites.operator.framework.specs import check_parameters
 from hexhub.sites.operator.framework.suggestions import add_suggestions
 from hexhub.sites.shared.accounts import request_notices
+from hexhub.storage.disk_reserve import caching_on_request
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""
@@ -82,6 +83,12 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
                 call, call.route.pattern.removeprefix(ADMIN_API), detailed
             )
         return responses.error_object(call, detailed, "json")
+
+
+async def caching_pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Like `operator_pipeline`, for routes that fill the cache even while caching is paused."""
+    with caching_on_request():
+        return await operator_pipeline(call, handler)
 
 
 def _add_notices(call: Call, response: StreamResponse, notices: list[ChangeNotice]) -> None:

@@ -36,13 +36,13 @@ from hexhub.sites.operator.framework.paging import table_response
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
-    operator_pipeline,
+    caching_pipeline,
     require_unrevoked,
 )
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.operator.mirroring.mirror import FILE_RESULT, UPSTREAM, require_mirror
 
-routes = Routes(operator_pipeline)
+routes = Routes(caching_pipeline)
 
 
 FACTS_MAX = 100

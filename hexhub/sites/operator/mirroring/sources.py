@@ -24,8 +24,8 @@ from hexhub.schema import AllowedSource
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
+    caching_pipeline,
     operator_origin,
-    operator_pipeline,
     require_unrevoked,
 )
 from hexhub.sites.operator.framework.specs import BYTES, Query, Spec
@@ -33,7 +33,7 @@ from hexhub.sites.operator.mirroring.mirror import FILE_RESULT
 from hexhub.sites.operator.mirroring.mirror_transfer import parse_time
 from hexhub.sites.shared.configuration import source_content
 
-routes = Routes(operator_pipeline)
+routes = Routes(caching_pipeline)
 
 
 def _serialize(row: AllowedSource) -> dict[str, object]:

@@ -209,6 +209,14 @@ async def test_prefetch_works_without_the_public_mirror(world):
     assert (await world.run("mirror", "add", "--lock", str(lock)))["fetched"] == 1
 
 
+async def test_prefetch_works_while_caching_is_paused(world, monkeypatch):
+    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    commit = world.origin.repository("acme/lib").commit({"a": b""})
+    lock = world.folder / "mix.lock"
+    lock.write_text(f'%{{"lib": {{:git, "{world.origin.url}/acme/lib.git", "{commit}", []}}}}')
+    assert (await world.run("mirror", "add", "--lock", str(lock)))["fetched"] == 1
+
+
 async def test_deleted_copy_is_not_served_until_it_is_rebuilt(world):
     commit = world.origin.repository("acme/lib").commit({"a": b""})
     await world.git("ls-remote", world.url("acme/lib"))
