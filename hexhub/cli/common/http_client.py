@@ -42,6 +42,15 @@ def tls_context(ca_file: Path | str | None) -> SSLContext:
         ) from None
 
 
+def certificate_failure(url: str, error: BaseException) -> Failed:
+    """Return the error for a hub whose certificate is not trusted."""
+    return Failed(
+        f"cannot verify the certificate of {url} ({getattr(error, 'verify_message', error)}): "
+        "for a private certificate authority, use --hub-ca-file",
+        ExitCode.UNAVAILABLE,
+    )
+
+
 def select_proxy(url: str) -> str | None:
     """Return the proxy for a URL. A key may be sent unencrypted to loopback, so that has none."""
     return None if is_loopback(url) else proxy_for(url)

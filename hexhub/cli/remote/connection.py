@@ -19,6 +19,7 @@ from hexhub.cli.common.http_client import (
     RATE_LIMIT_RETRIES,
     RATE_LIMIT_WAIT_MAX_S,
     announce_retry,
+    certificate_failure,
     requested_delay_s,
     select_proxy,
     tls_context,
@@ -147,11 +148,7 @@ class Connection:
         except HTTPError as error:
             cause = _root_cause(error)
             if isinstance(cause, ssl.SSLCertVerificationError):
-                raise Failed(
-                    f"cannot verify the certificate of {self.url} ({cause.verify_message}): "
-                    "for a private certificate authority, use --hub-ca-file",
-                    ExitCode.UNAVAILABLE,
-                ) from None
+                raise certificate_failure(self.url, cause) from None
             reason = getattr(cause, "strerror", None) or str(cause) or type(cause).__name__
             if isinstance(error, ProxyError):
                 text = f"cannot reach {self.url} through the proxy ({reason})"

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import click
 import msgspec
-from aiohttp import ClientError
+from aiohttp import ClientConnectorCertificateError, ClientError
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.http_client import create_client, fetch
+from hexhub.cli.common.http_client import certificate_failure, create_client, fetch
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
@@ -91,6 +91,8 @@ def check(
     query |= {"third_party": ",".join(third_party)} if third_party else {}
     try:
         status, outcome, body = asyncio.run(_request(access, data, query))
+    except ClientConnectorCertificateError as error:
+        raise certificate_failure(url, error.certificate_error) from None
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
         raise Failed(
             f"cannot reach {url}: {str(error) or type(error).__name__}", ExitCode.UNAVAILABLE

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import random
+import socket
 import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
-from aiohttp import ClientConnectorError, ClientResponse, ConnectionTimeoutError
+from aiohttp import ClientConnectorError, ClientResponse, ClientSSLError, ConnectionTimeoutError
 
 from hexhub.clock import Clock
 from hexhub.outbound import http_client
@@ -42,7 +44,17 @@ class Retryable(Exception):
     def from_error(cls, error: Exception) -> Retryable:
         """Wrap a network error."""
         connecting = isinstance(error, ClientConnectorError | ConnectionTimeoutError)
-        return cls(describe(error), connecting=connecting)
+        return cls(_describe_failure(error), connecting=connecting)
+
+
+def _describe_failure(error: Exception) -> str:
+    """Clients print this text during an outage, and aiohttp's omits the system's reason."""
+    if not isinstance(error, ClientConnectorError) or isinstance(error, ClientSSLError):
+        return describe(error)
+    cause = error.os_error
+    is_lookup = isinstance(cause, socket.gaierror)  # its codes are not those of errno
+    reason = os.strerror(cause.errno) if cause.errno and not is_lookup else cause.strerror
+    return f"cannot connect to {error.host}:{error.port} ({reason})" if reason else describe(error)
 
 
 class Congested(Retryable):

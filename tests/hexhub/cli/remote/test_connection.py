@@ -164,7 +164,9 @@ def test_a_private_ca_is_trusted_only_when_configured(start_mock, tmp_path):
     mock = start_mock(tls).reply(200, [])
     trusted = (*READ, "--hub-ca-file", str(certificate))
     other_name = mock.url.replace("localhost", "127.0.0.1")
-    for output in (mock.run(*READ), mock.run(*trusted, HEXHUB_HUB=other_name)):
+    (lock := tmp_path / "mix.lock").write_text("%{}")
+    checked = mock.run("check", str(lock))
+    for output in (mock.run(*READ), checked, mock.run(*trusted, HEXHUB_HUB=other_name)):
         assert (output.code, mock.requests) == (6, [])
         assert "cannot verify the certificate" in output.err
     assert mock.run(*trusted).code == 0
