@@ -24,7 +24,7 @@ START_S = 120.0
 STOP_S = 60.0
 COMMAND_S = 400.0
 PASSWORD = "correct horse battery"
-WORKERS = os.environ.get("HEXHUB_TEST_WORKERS", "1")
+WORKERS = os.environ.get("TEST_WORKERS", "1")
 """How many processes a node of these tests has, where a test does not say it itself."""
 
 

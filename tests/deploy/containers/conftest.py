@@ -22,10 +22,10 @@ CMD ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]"""
 
 @pytest.fixture(scope="session")
 def archives():
-    """A directory of image archives. In HEXHUB_TEST_IMAGES, existing archives are reused."""
+    """A directory of image archives. In TEST_IMAGES, existing archives are reused."""
     machine.require_kernel()
     with tempfile.TemporaryDirectory(dir=machine.DISK) as temporary:
-        folder = Path(os.environ.get("HEXHUB_TEST_IMAGES", temporary))
+        folder = Path(os.environ.get("TEST_IMAGES", temporary))
         contexts = {
             f"hexhub:{__version__}": ROOT,
             f"hexhub:{releases.PREVIOUS_VERSION}": releases.check_out(releases.PREVIOUS),

@@ -45,10 +45,10 @@ def cgroup_root():
 
 @contextmanager
 def image():
-    """Yield the machines' root file system. An archive in HEXHUB_TEST_IMAGES is reused."""
+    """Yield the machines' root file system. An archive in TEST_IMAGES is reused."""
     cgroup_root()
     with tempfile.TemporaryDirectory(dir=DISK) as temporary:
-        archive = Path(os.environ.get("HEXHUB_TEST_IMAGES", temporary), "systemd.tar")
+        archive = Path(os.environ.get("TEST_IMAGES", temporary), "systemd.tar")
         if not archive.exists():
             options = ["--quiet", "--variant=apt", f"--include={PACKAGES}"]
             subprocess.run(["mmdebstrap", *options, "bookworm", archive], check=True)
