@@ -70,7 +70,8 @@ def notify_owners(tx: Transaction, lookups: list[str], until: datetime, now: dat
             "expires_at": key.revoke_at.isoformat(),
         }
         events.announce(tx, "key.expiring", data, now, organization=organization)
-        keys.notify_owner(tx, key.owner, "key_expiring", key.name, now, day=day)
+        link = keys.page_path(key.owner)
+        keys.notify_owner(tx, key.owner, "key_expiring", key.name, now, day=day, link=link)
     if until > watermark:
         tx.put(Setting(name=NOTIFIED_UNTIL, value=until.isoformat().encode()))
     return count

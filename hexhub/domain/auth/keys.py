@@ -112,7 +112,7 @@ def add(
     )
     tx.put(key)
     _audit(tx, origin, "key.generate", key, now)
-    notify_owner(tx, owner, "key_created", key.name, now)
+    notify_owner(tx, owner, "key_created", key.name, now, page=page_path(owner))
     return key
 
 
@@ -198,13 +198,17 @@ def revoke_row(tx: Transaction, origin: Origin, key: Key, now: datetime) -> Key:
     return revoked
 
 
+def page_path(owner: str) -> str:
+    """Return the path of the page that lists an owner's keys."""
+    kind, _, name = owner.partition(":")
+    return f"/orgs/{name}?show=keys" if kind == "org" else "/dashboard/keys"
+
+
 def notify_owner(
     tx: Transaction, owner: str, template: str, name: str, now: datetime, **values: str
 ) -> None:
-    """Queue an email about a key, with a link to the page that lists it."""
-    kind, _, account = owner.partition(":")
-    page = f"/orgs/{account}?show=keys" if kind == "org" else "/dashboard/keys"
-    values |= {"name": name, "owner": account, "link": page}
+    """Queue an email about a key. S3 backups omit one with a `link`, which could be secret."""
+    values |= {"name": name, "owner": owner.partition(":")[2]}
     mail_queue.queue_for_owner(tx, owner, template, values, now)
 
 
@@ -232,4 +236,4 @@ def _record(
     params = audit_params.key(key) | {"permission": text}
     audit.record(tx, origin, action, params, now, organization=organization)
     if action == "key.grant":
-        notify_owner(tx, key.owner, "key_granted", key.name, now)
+        notify_owner(tx, key.owner, "key_granted", key.name, now, link=page_path(key.owner))

@@ -286,7 +286,8 @@ async def test_email_remains_readable_in_the_queue_without_smtp(tmp_path: Path) 
         with hub.hub.store.view() as view:
             newest = mail_queue.newest(view, 10)[0]
         assert newest.template == "key_created"
-        assert newest.values == {"name": "laptop", "owner": "mara", "link": "/dashboard/keys"}
+        assert newest.values == {"name": "laptop", "owner": "mara", "page": "/dashboard/keys"}
+        assert not mail_queue.may_contain_secret(newest)
 
 
 async def test_the_server_is_not_contacted_while_the_disk_is_full(hub, mailbox, monkeypatch):
