@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Literal, TypeAlias, TypeVar, get_args
 
-from aiohttp import ClientError, ClientResponse
+from aiohttp import ClientConnectorError, ClientError, ClientResponse
 from yarl import URL
 
 from hexhub.clock import Clock
@@ -316,6 +316,8 @@ class Upstream:
             if not self.limits.is_receiving:
                 raise
             return ""  # the archive that delays this request proves the access
+        except ClientConnectorError as error:
+            return str(Retryable.from_error(error))
 
     async def _request_known_file(self, known_path: str | None, etag: str | None) -> str:
         path = known_path or "names"
