@@ -34,7 +34,7 @@ from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.disk_errors import is_disk_error
-from hexhub.storage.disk_reserve import Purpose
+from hexhub.storage.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.inventory import Inventory
@@ -241,7 +241,19 @@ class PeerStorage:
         does a voter that is about to be removed.
         """
         await self._destination.keep(spooled)
-        await self._hand_over([spooled])
+        if cache_purpose() is Purpose.COPY and await self._local.reserve.is_caching_paused():
+            await self._send_to_voters(spooled)
+        else:
+            await self._hand_over([spooled])
+
+    async def _send_to_voters(self, spooled: Spooled) -> None:
+        """Offer a prefetched object like a published one, because backfill may have no room."""
+
+        async def send(name: str) -> None:
+            with suppress(StorageFull):  # that member reports its full disk
+                await self._send(name, spooled)
+
+        await for_each(self._others(), send)
 
     async def keep_many(self, objects: Sequence[Spooled]) -> None:
         """Like `keep`, for small objects, with one sync if possible."""
@@ -273,7 +285,11 @@ class PeerStorage:
                 )
             except StorageFull:
                 # A replica's cache evicts such an object soon after the read.
-                if destination is self._local and not (await self.hosted()).issuperset(checksums):
+                if (
+                    destination is self._local
+                    and cache_purpose() is Purpose.CACHE
+                    and not (await self.hosted()).issuperset(checksums)
+                ):
                     raise
                 await stack.enter_async_context(destination.reserve.claim(size, Purpose.COPY))
             yield

@@ -167,6 +167,23 @@ async def test_caching_pauses_while_there_is_room_for_publishing(nodes, leave_fr
     assert node.holds(sha256(LARGE))
 
 
+async def test_a_file_that_is_prefetched_during_a_pause_reaches_every_voter(nodes, leave_free):
+    leave_free(RESERVE + 2 * disk_reserve.HEADROOM)
+    with disk_reserve.caching_on_request():
+        await nodes[0].storage.keep(nodes[0].spooled(LARGE))
+    assert all(node.holds(sha256(LARGE)) for node in nodes)
+
+
+async def test_a_prefetch_copies_a_file_that_backfill_has_no_room_for(nodes, leave_free):
+    await nodes[0].storage.keep(nodes[0].spooled(LARGE))
+    leave_free(RESERVE + 2 * disk_reserve.HEADROOM)
+    with pytest.raises(StorageFull):
+        await nodes[1].storage.fetch(sha256(LARGE))
+    with disk_reserve.caching_on_request():
+        await nodes[1].storage.open(sha256(LARGE))
+    assert nodes[1].holds(sha256(LARGE))
+
+
 async def test_a_nearly_full_voter_refuses_the_cached_file_of_a_replica(nodes, monkeypatch):
     replica, little = nodes[0], RESERVE + 2 * disk_reserve.HEADROOM
     replica.role = "replica"

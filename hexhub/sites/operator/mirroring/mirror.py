@@ -32,6 +32,7 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipel
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import upstreams
+from hexhub.storage.disk_reserve import caching_on_request
 
 routes = Routes(operator_pipeline)
 
@@ -105,7 +106,8 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 @Spec(query=UPSTREAM, produces="application/octet-stream")
 async def read(call: Call, *, path: Query[str]) -> StreamResponse:
     """The bytes of a cached file."""
-    await require_mirror(call).require_stored(_find_cached(call, path))
+    with caching_on_request():
+        await require_mirror(call).require_stored(_find_cached(call, path))
     row = _find_cached(call, path)
     try:
         await _verify_signature(require_mirror(call), row)
