@@ -159,12 +159,14 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield Finding("upstream", "bad", f"{config.upstream_url}: {KEY_UNKNOWN}", KEY_COMMAND)
     from aiohttp import ClientError, ClientSSLError  # deferred for startup time
 
+    from hexhub.mirror.client.retries import describe_connection_failure
+
     host = urlsplit(config.upstream_repo_url).hostname
     before = now()
     try:
         date, refusal, status = asyncio.run(_probe_upstream(config))
     except (ClientError, Failed, OSError, ValueError) as error:
-        reason = str(error) or type(error).__name__
+        reason = describe_connection_failure(error) or str(error) or type(error).__name__
         if isinstance(error, ClientSSLError | Failed):
             fix = "set HEXHUB_UPSTREAM_CA_FILE to its CA certificates"
         else:

@@ -44,17 +44,17 @@ class Retryable(Exception):
     def from_error(cls, error: Exception) -> Retryable:
         """Wrap a network error."""
         connecting = isinstance(error, ClientConnectorError | ConnectionTimeoutError)
-        return cls(_describe_failure(error), connecting=connecting)
+        return cls(describe_connection_failure(error) or describe(error), connecting=connecting)
 
 
-def _describe_failure(error: Exception) -> str:
-    """Clients print this text during an outage, and aiohttp's omits the system's reason."""
+def describe_connection_failure(error: Exception) -> str | None:
+    """Name the address and the system's reason, which aiohttp omits. None for other errors."""
     if not isinstance(error, ClientConnectorError) or isinstance(error, ClientSSLError):
-        return describe(error)
+        return None
     cause = error.os_error
     is_lookup = isinstance(cause, socket.gaierror)  # its codes are not those of errno
     reason = os.strerror(cause.errno) if cause.errno and not is_lookup else cause.strerror
-    return f"cannot connect to {error.host}:{error.port} ({reason})" if reason else describe(error)
+    return f"cannot connect to {error.host}:{error.port} ({reason})" if reason else None
 
 
 class Congested(Retryable):
