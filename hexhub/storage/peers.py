@@ -91,6 +91,8 @@ class Put(msgspec.Struct, frozen=True, tag=True):
     data: bytes = b""
     is_copy: bool = False
     """Whether no publish waits for it. Members before 0.8.0 ignore this."""
+    is_prefetched: bool = False
+    """Whether an operator requested the copy, so that it may use the space that caches leave."""
 
 
 _request: msgspec.msgpack.Decoder[Get | GetMany | Put] = msgspec.msgpack.Decoder(
@@ -241,17 +243,19 @@ class PeerStorage:
         does a voter that is about to be removed.
         """
         await self._destination.keep(spooled)
-        if cache_purpose() is Purpose.COPY and await self._local.reserve.is_caching_paused():
+        if cache_purpose() is Purpose.COPY and (
+            spooled.size > UNSTORED_MAX or await self._local.reserve.is_caching_paused()
+        ):
             await self._send_to_voters(spooled)
         else:
             await self._hand_over([spooled])
 
     async def _send_to_voters(self, spooled: Spooled) -> None:
-        """Offer a prefetched object like a published one, because backfill may have no room."""
+        """Offer a prefetched object, which a nearly full voter would not copy on its own."""
 
         async def send(name: str) -> None:
             with suppress(StorageFull):  # that member reports its full disk
-                await self._send(name, spooled)
+                await self._send(name, spooled, is_copy=True)
 
         await for_each(self._others(), send)
 
@@ -295,6 +299,8 @@ class PeerStorage:
             yield
 
     def _claim_offer(self, offer: Put) -> AbstractAsyncContextManager[None]:
+        if offer.is_prefetched:
+            return self._local.reserve.claim(offer.size, Purpose.COPY)
         if offer.is_copy:
             return self._claim_copy(self._local, [offer.checksum], offer.size)
         return self._local.reserve.claim(offer.size, Purpose.PUBLISH)
@@ -323,8 +329,9 @@ class PeerStorage:
         """Send an object. Returns whether the member stored it durably. Raises StorageFull."""
 
         async def offered(reader: FrameReader, writer: FrameWriter) -> bytes:
-            data = spooled.data or b""
-            offer = Put(spooled.checksum, spooled.size, tracing.context_headers(), data, is_copy)
+            data, carried = spooled.data or b"", tracing.context_headers()
+            is_prefetched = is_copy and cache_purpose() is Purpose.COPY
+            offer = Put(spooled.checksum, spooled.size, carried, data, is_copy, is_prefetched)
             await _with_timeout(writer.write(msgspec.msgpack.encode(offer)))
             answer = await _with_timeout(reader.read())
             if answer == SEND:

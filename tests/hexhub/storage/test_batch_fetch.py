@@ -174,6 +174,17 @@ async def test_a_file_that_is_prefetched_during_a_pause_reaches_every_voter(node
     assert all(node.holds(sha256(LARGE)) for node in nodes)
 
 
+async def test_a_large_prefetched_file_reaches_each_voter_that_retains_its_headroom(
+    nodes, monkeypatch
+):
+    data, little = bytes(peers.UNSTORED_MAX + 1), RESERVE + disk_reserve.HEADROOM
+    free = {nodes[0].folder: 1 << 40, nodes[1].folder: little + 2 * len(data)}
+    monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: free.get(folder, little))
+    with disk_reserve.caching_on_request():
+        await nodes[0].storage.keep(nodes[0].spooled(data))
+    assert [node.holds(sha256(data)) for node in nodes] == [True, True, False]
+
+
 async def test_a_prefetch_copies_a_file_that_backfill_has_no_room_for(nodes, leave_free):
     await nodes[0].storage.keep(nodes[0].spooled(LARGE))
     leave_free(RESERVE + 2 * disk_reserve.HEADROOM)
