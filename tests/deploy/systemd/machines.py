@@ -48,7 +48,8 @@ def image():
     """Yield the machines' root file system. An archive in TEST_IMAGES is reused."""
     cgroup_root()
     with tempfile.TemporaryDirectory(dir=DISK) as temporary:
-        archive = Path(os.environ.get("TEST_IMAGES", temporary), "systemd.tar")
+        archive = Path(os.environ.get("TEST_IMAGES", temporary), "systemd/root.tar")
+        archive.parent.mkdir(exist_ok=True)  # the container tests load every archive above it
         if not archive.exists():
             options = ["--quiet", "--variant=apt", f"--include={PACKAGES}"]
             subprocess.run(["mmdebstrap", *options, "bookworm", archive], check=True)
