@@ -101,7 +101,7 @@ def test_self_hosted_renovate_writes_a_hex_configuration(tmp_path):
         ("hexpm", "repo", "HUB"),
         ("acme", "repos/acme", "HUB"),
         ("beta", "repos/beta", "HUB"),
-        ("oban", "upstreams/oban", "OBAN"),
+        ("oban", "repo/repos/oban", "HUB"),
         ("globex", "repo/repos/globex", "HUB"),
     ):
         assert set(entries.pop(name).split(",")) == {
