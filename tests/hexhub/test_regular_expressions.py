@@ -38,7 +38,7 @@ REVIEWED = {
     "projects.py:_SHORT": "the caller collapses whitespace first",
     "readme.py:_Diagrams": "runs in the rendering process, under its CPU limit",
     "readme.py:_add_accessibility": "runs in the rendering process, under its CPU limit",
-    "release_rules.py:RuleSet": "fnmatch.translate, which uses atomic groups",
+    "list_filter.py:remove_denied": "fnmatch.translate, which uses atomic groups",
     "request_matcher.py:layout_of": "a fixed sequence of escaped names, each with one value",
     "request_matcher.py:_request_pattern": "anchored, and each line matches in one way",
     "rules.py:FILES": "one pass per segment of a path, in the secret scan's process",
