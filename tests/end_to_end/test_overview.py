@@ -57,9 +57,10 @@ def test_another_members_problem_is_listed_without_changing_the_exit_code(cluste
     assert first.command("doctor").endswith("but checks failed on hub2.")
     second.operator("POST", "/cluster/undrain")
     printed = first.command("doctor")
-    assert not any(
-        each in printed for each in ("On hub", "not compared", "not checked", "upgrade:")
-    )
+    for unexpected in ("On hub", "not compared", "not checked"):
+        assert unexpected not in printed, printed
+    about_upgrade = [line for line in printed.splitlines() if "upgrade:" in line]
+    assert about_upgrade == ["ok    upgrade: no outstanding action was detected"]
     assert "No problems" in overview()
 
 
