@@ -16,6 +16,7 @@ MAINTENANCE_PREFIXES = (
     *(f"operator POST /{each}" for each in ("backup", "cluster/", "compact", "secret/")),
     *(f"operator POST /{each}/" for each in ("signing-keys", "storage", "tables")),
     *(f"POST /{each}/" for each in ("admin/backups", "admin/storage", "api/cluster")),
+    "POST /admin/checks",
 )
 
 
