@@ -477,6 +477,18 @@ async def test_add_and_import_store_files_while_caching_is_paused(world, monkeyp
     assert (await offline.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
 
 
+async def test_repair_replaces_a_lost_object_while_caching_is_paused(world, monkeypatch):
+    await world.publish("oak")
+    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    node = await world.hub()
+    await succeed(node, "add", "oak")
+    checksum = node.hub.hub.mirror.index.get("tarballs/oak-1.0.0.tar").checksum
+    (stored,) = (world.folder / "hub0/data/storage").rglob(checksum.hex())
+    stored.unlink()
+    done = await node("storage", "verify", "--repair")
+    assert (done.code, stored.exists()) == (0, True), done
+
+
 async def test_add_leaves_the_reserve_of_the_data_directory(world, monkeypatch):
     await world.publish("oak")
     monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 70 << 20)

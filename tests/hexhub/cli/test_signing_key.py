@@ -116,6 +116,25 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
                 payload(await hub.nobody.get(f"/packages/{name}"), new)
 
 
+@pytest.mark.socket_only("uses two hubs")
+async def test_a_file_with_the_old_signature_is_replaced_while_caching_is_paused(
+    tmp_path, new, monkeypatch
+):
+    pem = tmp_path / "upstream.pem"
+    pem.write_bytes(signing_key.public_key_pem(OLD))
+    async with hubs.running(tmp_path / "upstream") as upstream:
+        await (await upstream.user("author")).publish(package("oak"))
+        settings = mirrors.mirror_settings(upstream, (None, pem))
+        async with operated(tmp_path / "hub", **settings) as node:
+            assert (await node("mirror", "add", "oak")).code == 0
+        await rotate(upstream, new)
+        pem.write_bytes(signing_key.public_key_pem(new))
+        monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+        async with hubs.running(tmp_path / "hub", **settings) as hub:
+            root = await hub.user("root", admin=True, permissions=("admin",))
+            payload(await root.get("/api/admin/mirror/bytes?path=packages/oak"), new)
+
+
 @pytest.mark.socket_only("uses three hubs")
 async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new):
     pem, bundle = tmp_path / "upstream.pem", str(tmp_path / "bundle.tar")

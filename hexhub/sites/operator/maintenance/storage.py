@@ -23,6 +23,7 @@ from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage import location_state
 from hexhub.storage.backends import is_caching_paused
+from hexhub.storage.disk_reserve import caching_on_request
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import IntegrityReport
@@ -218,7 +219,8 @@ async def verify(call: Call, *, deep: bool, repair: bool) -> StreamResponse:
 
 async def _verification(hub: Hub, *, deep: bool, repair: bool) -> AsyncIterator[bytes]:
     report = IntegrityReport()
-    task = asyncio.create_task(hub.files.integrity.verify(report, deep=deep, repair=repair))
+    with caching_on_request():  # the task inherits it
+        task = asyncio.create_task(hub.files.integrity.verify(report, deep=deep, repair=repair))
     try:
         while not task.done():
             yield _line(checked=report.checked, total=report.total, repaired=len(report.repaired))

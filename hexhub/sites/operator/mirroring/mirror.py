@@ -108,11 +108,11 @@ async def read(call: Call, *, path: Query[str]) -> StreamResponse:
     """The bytes of a cached file."""
     with caching_on_request():
         await require_mirror(call).require_stored(_find_cached(call, path))
-    row = _find_cached(call, path)
-    try:
-        await _verify_signature(require_mirror(call), row)
-    except BadUpstreamResponse:
-        row = await _refetch_signed(call, row.path)
+        row = _find_cached(call, path)
+        try:
+            await _verify_signature(require_mirror(call), row)
+        except BadUpstreamResponse:
+            row = await _refetch_signed(call, row.path)
     return await blobs.serve(
         call.request, call.hub.storage, call.hub.files.small_blobs, row.checksum, {}
     )
