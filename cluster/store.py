@@ -42,6 +42,8 @@ DEADLINE_SECONDS: Final = 8.0
 LONG_DEADLINE_SECONDS: Final = 60.0
 ATTEMPT_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.02
+RETRY_TIMEOUT_MIN_SECONDS: Final = 0.25
+"""A retry with less time would probably time out, and make a certain failure an unknown outcome."""
 RUNS_MAX: Final = 16
 BACKOFF_MAX_SECONDS: Final = 0.25
 VISIBILITY_SECONDS: Final = 1.0
@@ -565,6 +567,8 @@ class Store:
             if certain and self._raft.cut_off:
                 break
             await asyncio.sleep(RETRY_SECONDS)
+            if deadline - self._loop.time() < RETRY_TIMEOUT_MIN_SECONDS:
+                break
         if certain:
             raise NoLeader("there is no leader")
         raise OutcomeUnknown("the write timed out and may or may not have been committed")
@@ -590,7 +594,8 @@ class Store:
         self._queue.append(pending)
         self._queue_bytes += len(item)
         self._pump_soon()
-        timer = self._loop.call_later(seconds, _resolve_proposal, pending, False)
+        # Posted like a response, so that one that arrived during a stall of the loop comes first.
+        timer = self._loop.call_later(seconds, self.post, _resolve_proposal, pending, False)
         try:
             return await pending.future, pending.index
         finally:
@@ -624,7 +629,9 @@ class Store:
     def _send(self, batch: list[_PendingProposal]) -> None:
         self._in_flight += 1
         sent = _InFlightBatch(batch)
-        sent.timer = self._loop.call_later(ATTEMPT_SECONDS, self._complete_batch, sent, None, False)
+        sent.timer = self._loop.call_later(
+            ATTEMPT_SECONDS, self.post, self._complete_batch, sent, None, False
+        )
 
         def answer(done: Applied | None, certain: bool) -> None:
             self.post(self._complete_batch, sent, done, certain)

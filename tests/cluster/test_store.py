@@ -24,6 +24,7 @@ from cluster.table import pack
 from tests.cluster.conftest import OpenNode
 from tests.cluster.proposal_link import Link, ResultCallback
 from tests.cluster.tables import Counter, Note, increment, put, schema
+from tests.support.loop_time import virtual_loop_time
 
 
 class LosesFirstResponse(Link):
@@ -66,12 +67,6 @@ class AlwaysFirst(Link):
         self.real.propose(entry, callback)
 
 
-@pytest.fixture
-def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store_module, "DEADLINE_SECONDS", 0.4)
-    monkeypatch.setattr(store_module, "ATTEMPT_SECONDS", 0.1)
-
-
 async def test_a_write_whose_response_was_lost_is_sent_again_and_applied_once(node: Node) -> None:
     link = LosesFirstResponse(node)
     assert await node.store.transact(increment, "c") == 1
@@ -105,37 +100,63 @@ async def test_a_proposal_is_applied_once_across_a_restart(open_node: OpenNode) 
         assert view.get(Counter, "c") == Counter(name="c", value=1)
 
 
-@pytest.mark.usefixtures("short_deadlines")
 async def test_a_write_without_a_leader_raises_no_leader(node: Node) -> None:
     NeverLeads(node)
-    with pytest.raises(NoLeader):
+    with virtual_loop_time(), pytest.raises(NoLeader):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("short_deadlines")
+async def test_no_retry_starts_without_time_for_its_refusal(node):
+    link, loop = Link(node), asyncio.get_running_loop()
+    link.forward = lambda entry, callback: loop.call_later(0.1, callback, None, True)
+    with virtual_loop_time() as clock:
+        deadline = clock.now + store_module.DEADLINE_SECONDS
+        with pytest.raises(NoLeader):
+            await node.store.transact(put, Note(shelf="a", title="t"))
+        assert deadline - 0.5 < clock.now <= deadline
+
+
+async def test_a_stalled_event_loop_does_not_hide_a_refusal(node):
+    link = NeverLeads(node)
+    with virtual_loop_time() as clock:
+        write = asyncio.create_task(node.store.transact(put, Note(shelf="a", title="t")))
+        await asyncio.sleep(0)
+        clock.now += store_module.DEADLINE_SECONDS
+        with pytest.raises(NoLeader):
+            await write
+    assert len(link.sent) == 1
+
+
+async def test_an_unanswered_last_retry_raises_outcome_unknown(node):
+    link = Link(node)
+    with virtual_loop_time() as clock:
+        silent_from = clock.now + store_module.DEADLINE_SECONDS - 0.5
+        link.forward = lambda entry, callback: clock.now > silent_from or callback(None, True)
+        with pytest.raises(OutcomeUnknown):
+            await node.store.transact(put, Note(shelf="a", title="t"))
+
+
 async def test_a_write_without_a_response_raises_outcome_unknown(node: Node) -> None:
     NeverResponds(node)
-    with pytest.raises(OutcomeUnknown):
+    with virtual_loop_time(), pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("short_deadlines")
 async def test_a_full_disk_after_an_unanswered_attempt_raises_outcome_unknown(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     NeverResponds(node)
     rooms = iter([True])
     monkeypatch.setattr(node.store, "_room", lambda: next(rooms, False))
-    with pytest.raises(OutcomeUnknown):
+    with virtual_loop_time(), pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
-@pytest.mark.usefixtures("short_deadlines")
 async def test_a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown(node: Node) -> None:
     link = Link(node)
     link.cut_off = True
     link.forward = lambda entry, callback: callback(None, len(link.sent) > 1)
-    with pytest.raises(OutcomeUnknown):
+    with virtual_loop_time(), pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
     assert len(link.sent) > 1
 
@@ -180,13 +201,12 @@ async def test_a_write_returns_only_when_the_other_voters_have_applied_it(
     ("ready", "sole_voter", "cut_off"),
     [(False, True, False), (True, False, False), (True, False, True)],
 )
-@pytest.mark.usefixtures("short_deadlines")
 async def test_a_barrier_fails_without_a_confirmed_read(node, ready, sole_voter, cut_off) -> None:
     link = Link(node)
     link.ready, link.sole_voter, link.cut_off = ready, sole_voter, cut_off
     if not sole_voter and not cut_off:
         link.read = lambda callback: callback(None)
-    with pytest.raises(NoLeader):
+    with virtual_loop_time(), pytest.raises(NoLeader):
         await node.store.barrier()
     link.sole_voter, link.cut_off, link.read = False, False, link.real.read
     await node.store.barrier()
