@@ -299,7 +299,12 @@ class DocsSearch:
 
     async def close(self) -> None:
         """Close the file once the current operation has ended."""
+        # Only the thread can check for an index: a canceled operation may still be opening it.
+        closed = self._thread.submit(self._close_index)
+        self._thread.shutdown(wait=False)
+        await asyncio.shield(asyncio.wrap_future(closed))
+
+    def _close_index(self) -> None:
         if self._index is not None:
-            with contextlib.suppress(Exception):
-                await self._run(lambda index: index.close())
-        self._thread.shutdown()
+            with contextlib.suppress(sqlite3.Error):
+                self._index.close()

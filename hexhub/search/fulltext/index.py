@@ -84,11 +84,15 @@ class Index:
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         self._path = path
-        self._connection = self._open()
-        rows = self._connection.execute("select * from sources")
-        self._packages = {(row[1], row[2]): IndexedPackage(*row) for row in rows}
+        try:
+            self._open()
+        except sqlite3.DatabaseError:
+            # Derived data: a file that cannot be read is created again.
+            for suffix in ("", "-wal", "-shm"):
+                path.with_name(path.name + suffix).unlink(missing_ok=True)
+            self._open()
 
-    def _open(self) -> sqlite3.Connection:
+    def _open(self) -> None:
         connection = sqlite3.connect(self._path, check_same_thread=False)
         try:
             connection.execute("pragma journal_mode = wal")
@@ -98,13 +102,12 @@ class Index:
                 raise sqlite3.DatabaseError("another format")
             connection.executescript(TABLES)
             connection.execute(f"pragma user_version = {FORMAT}")
-        except sqlite3.DatabaseError:
-            # Derived data: a file that cannot be read is created again.
+            rows = connection.execute("select * from sources").fetchall()
+        except BaseException:
             connection.close()
-            for suffix in ("", "-wal", "-shm"):
-                self._path.with_name(self._path.name + suffix).unlink(missing_ok=True)
-            return self._open()
-        return connection
+            raise
+        self._connection = connection
+        self._packages = {(row[1], row[2]): IndexedPackage(*row) for row in rows}
 
     def packages(self) -> dict[Name, IndexedPackage]:
         """Return the indexed packages."""
