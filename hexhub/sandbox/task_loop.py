@@ -6,17 +6,21 @@ import contextlib
 import resource
 import signal
 import sys
+import traceback
 from collections.abc import Callable, Mapping
 from types import FrameType
 from typing import Any, BinaryIO, TypeAlias
 
 import msgspec.msgpack
 
+from hexhub.errors import Malformed
+
 ADDRESS_SPACE_MAX = 2 * 1024**3
 HAS_MEMORY_LIMIT = "has_memory_limit"
 """A task kind that every worker supports."""
 AFTER_IMPORT_S = 0.05
 """Delay before the next attempt to interrupt a task that timed out during an import."""
+FRAMES_MAX = 30
 
 Handlers: TypeAlias = Mapping[str, Callable[..., Any]]
 
@@ -47,18 +51,33 @@ def _has_memory_limit() -> bool:
     return 0 <= resource.getrlimit(resource.RLIMIT_AS)[0] <= ADDRESS_SPACE_MAX
 
 
-def _run_task(work: Handlers, task: dict[str, Any]) -> tuple[bool, Any]:
-    """Run a task. Return whether it finished in time, and its result (None if it failed)."""
-    answer, in_time = None, False
-    with contextlib.suppress(_TimeLimitExceeded):
-        signal.setitimer(signal.ITIMER_PROF, task.pop("seconds"))
+def _run_task(work: Handlers, task: dict[str, Any]) -> tuple[Any, ...]:
+    """Run a task. Return whether it finished in time, and its result (None if it failed).
+
+    The description of an unexpected exception follows, for the node's log.
+    """
+    try:
         try:
-            with contextlib.suppress(Exception):
-                answer = work[task.pop("kind")](**task)
-            in_time = True
+            signal.setitimer(signal.ITIMER_PROF, task.pop("seconds"))
+            return True, work[task.pop("kind")](**task)
         finally:
             signal.setitimer(signal.ITIMER_PROF, 0)
-    return in_time, answer if in_time else None
+    except _TimeLimitExceeded:
+        return False, None
+    except Malformed:
+        return True, None
+    except Exception as error:
+        return True, None, _describe_exception(error)
+
+
+def _describe_exception(error: Exception) -> dict[str, object]:
+    """Return the type and the innermost frames. The message could quote a secret from the input."""
+    traceback.clear_frames(error.__traceback__)  # after a MemoryError, they hold the memory
+    frames = [
+        f"{frame.f_code.co_filename}:{line} in {frame.f_code.co_name}"
+        for frame, line in traceback.walk_tb(error.__traceback__)
+    ]
+    return {"error_type": type(error).__name__, "frames": frames[-FRAMES_MAX:]}
 
 
 def _interrupt_task(_: int, frame: FrameType | None) -> None:

@@ -142,7 +142,11 @@ class Worker:
             # After a cancellation, the next task would otherwise read this task's result.
             await self.close()
             raise
-        in_time, answer = msgspec.msgpack.decode(body)
+        in_time, answer, *exception = msgspec.msgpack.decode(body)
+        if exception:
+            structlog.get_logger().error(
+                "worker task raised an exception", kind=str(work["kind"]), **exception[0]
+            )
         if not in_time:
             raise TaskTimeout
         return answer, len(body)

@@ -1,4 +1,4 @@
-"""A worker remains usable after a task times out."""
+"""A worker remains usable after a task times out or fails."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from structlog.testing import capture_logs
 
 from hexhub.sandbox.worker import TaskTimeout, Worker
 
@@ -38,6 +39,38 @@ def stop():
 
 task_loop.run({{"work": work, "stop": stop}})
 """
+FAILING = """from hexhub.errors import Malformed
+from hexhub.sandbox import task_loop
+
+def parse(text):
+    return int(text)
+
+def recurse(text):
+    recurse(text)
+
+def reject(text):
+    raise Malformed(text)
+
+task_loop.run({"parse": parse, "recurse": recurse, "reject": reject})
+"""
+
+
+async def test_an_unexpected_exception_is_logged_without_its_message(tmp_path, monkeypatch, capfd):
+    (module := tmp_path / "failing.py").write_text(FAILING)
+    monkeypatch.setattr("hexhub.sandbox.worker.ROOT", f"{Path.cwd()}:{tmp_path}")
+    worker = Worker("failing", keep_alive=True)
+    try:
+        with capture_logs() as logs:
+            for kind in ("parse", "recurse", "reject"):
+                assert (await worker.run_task("", {"kind": kind, "text": "canary"}, 60))[0] is None
+            assert (await worker.run_task("", {"kind": "parse", "text": "7"}, 60))[0] == 7
+    finally:
+        await worker.close()
+    parsing, recursion = logs
+    assert (parsing["kind"], parsing["error_type"]) == ("parse", "ValueError")
+    assert parsing["frames"][-1] == f"{module}:5 in parse"
+    assert (recursion["error_type"], len(recursion["frames"])) == ("RecursionError", 30)
+    assert "canary" not in f"{logs} {capfd.readouterr()}"
 
 
 async def test_a_task_timeout_never_leaves_a_partial_import(
