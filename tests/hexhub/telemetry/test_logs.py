@@ -15,13 +15,14 @@ import logging
 from hexhub.telemetry import logs, tracing
 
 log = logs.configure(FORMAT, "info")
+secret = "canary-in-a-variable"  # not in the failing line, which a traceback quotes
 
 def check(password):
     raise ValueError("wrong password")
 
 with tracing.request("c0ffee-c0ffee-c0ffee-c0ffee", {}):
     try:
-        check("canary-in-a-variable")
+        check(secret)
     except ValueError:
         log.exception("request failed")
     logging.getLogger("cluster.node").warning("a member went away: %s", "hub2")
