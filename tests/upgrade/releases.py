@@ -19,6 +19,7 @@ V0_4_0 = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
 V0_5_0 = "7631e019d3f1912e7e39aedad95d643156db9cf7"
 V0_6_0 = "3aaaa392911de533aa530a988d170950d50c65d7"
 V0_7_0 = "96c7968e582a49795165fbc7b269672f21f4dc5c"
+V0_8_0 = "0ebc0afe0723adfb9a99b48653b4a94343d359c7"
 VERSIONS = {
     V0_1_0_INITIAL: "0.1.0",
     V0_1_0: "0.1.0",
@@ -28,9 +29,19 @@ VERSIONS = {
     V0_5_0: "0.5.0",
     V0_6_0: "0.6.0",
     V0_7_0: "0.7.0",
+    V0_8_0: "0.8.0",
 }
 """The version that each release reports, oldest first."""
-SCHEMAS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 4, "0.6.0": 5, "0.7.0": 6}
+SCHEMAS = {
+    "0.1.0": 1,
+    "0.2.0": 2,
+    "0.3.0": 3,
+    "0.4.0": 4,
+    "0.5.0": 4,
+    "0.6.0": 5,
+    "0.7.0": 6,
+    "0.8.0": 7,
+}
 ALL = tuple(VERSIONS)
 PREVIOUS = ALL[-1]
 PREVIOUS_VERSION = VERSIONS[PREVIOUS]
@@ -42,8 +53,11 @@ def label(commit):
 
 
 def previous_and(*older):
-    """Run a test with the previous release's commit as `release`, and with these older ones."""
-    return pytest.mark.parametrize("release", list(dict.fromkeys([PREVIOUS, *older])), ids=label)
+    """Run a test with each of these commits as `release`, and with every release after them."""
+    later = ALL[max(map(ALL.index, older or [PREVIOUS])) :]
+    return pytest.mark.parametrize(
+        "release", list(dict.fromkeys([PREVIOUS, *older, *later])), ids=label
+    )
 
 
 def is_before(commit, other):

@@ -92,7 +92,10 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     )
     text = dry_run(node)
     assert "hexpm/relicensed 1.0.0-rc.1" in text
-    assert f"actions for {__version__}" in text
+    with_actions = {
+        each.release for each in upgrade_preview.actions_after(releases.PREVIOUS_VERSION)
+    }
+    assert (f"actions for {__version__}" in text) == bool(with_actions)
     assert "](" not in text
     assert text.count("deny denied") == 1
     assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)
@@ -105,7 +108,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
         assert node.stop() == 0
     # Only a migration leaves evidence in the data that a release has run.
     remaining = {each["release"] for each in json.loads(dry_run(node, "--json"))["actions"]}
-    assert remaining == {__version__} - SCHEMA_OF_RELEASE.keys()
+    assert remaining == with_actions - SCHEMA_OF_RELEASE.keys()
 
 
 def test_actions_before_the_upgrade_are_marked_and_listed_first():
@@ -115,6 +118,13 @@ def test_actions_before_the_upgrade_are_marked_and_listed_first():
     assert is_before == sorted(is_before, reverse=True)
     assert actions[0].condition == "Any hub"
     assert "If you use" not in {each.condition for each in actions}
+
+
+def test_the_actions_of_this_release_are_printed_as_plain_text(monkeypatch):
+    monkeypatch.setattr(upgrade_preview, "__version__", "0.8.0")
+    text = "\n".join(upgrade_preview._describe_actions([*upgrade_preview.actions_after("0.7.0")]))
+    assert ("actions for 0.8.0" in text, "- Scheduled backups" in text) == (True, True)
+    assert "](" not in text
 
 
 def test_a_release_may_require_no_action(tmp_path, monkeypatch):

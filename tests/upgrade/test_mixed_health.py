@@ -79,12 +79,16 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
         code, current, _ = doctor(old)
         assert code == 1
         assert {about for about, _ in current ^ found} <= {"upgrade"}
-        _, own, (finding,) = doctor(new)
+        _, own, others = doctor(new)
         assert {about for about, level in own if level == "bad"} == {
             "set-up",
             "task hub_config_file",
         }
-        assert finding["members"] == ["hub1"]
-        assert finding["message"] == "not checked: it has sent no results (version 0.7.0)"
+        if releases.is_before(release, releases.V0_8_0):
+            (finding,) = others
+            assert finding["members"] == ["hub1"]
+            assert finding["message"] == "not checked: it has sent no results (version 0.7.0)"
+        else:
+            until(lambda: "not checked" not in str(doctor(new)[2]), "the older member's results")
     finally:
         members.stop()

@@ -14,7 +14,12 @@ def test_no_older_member_reads_a_narrow_grant(tmp_path, release):
         new, old = members
         upgrade(new, members)
         narrow = ("rules", "allow", "jason", "--despite", "cooldown")
-        assert "every cluster member runs HexHub 0.8.0" in new.try_command(*narrow).text
+        if releases.is_before(release, releases.V0_8_0):
+            assert "every cluster member runs HexHub 0.8.0" in new.try_command(*narrow).text
+        else:
+            new.command(*narrow)
+            until(lambda: old.operator("GET", "/rules"), "the grant")
+            old.command("rules", "remove", "allow-despite-cooldown jason")
         new.command("rules", "deny", "evil", "--reason", "Malware")
         until(lambda: "refused" in old.command("rules", "explain", "evil", "1.0.0"), "the block")
 

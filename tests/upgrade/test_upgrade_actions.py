@@ -71,7 +71,7 @@ def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
         findings, actions = report(first)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
 
-        for release in (releases.V0_4_0, releases.V0_5_0, releases.V0_6_0, releases.PREVIOUS):
+        for release in releases.ALL[releases.ALL.index(releases.V0_4_0) :]:
             first.root = releases.check_out(release)  # only the CLI
             assert "has a quorum" in first.command("cluster", "status")
             assert report(first)[0]["versions"]["level"] == "ok"
