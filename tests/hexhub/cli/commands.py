@@ -27,8 +27,6 @@ from hexhub.sites import operator
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub, quiet_log
 
-TRANSPORT = "socket"
-"""How `operated` hubs are reached. The `transport` fixture sets it."""
 REMOTE_ADMIN = "remote_admin"
 
 
@@ -112,8 +110,8 @@ def run(*arguments: str, stdin: str = "", environ: dict[str, str]) -> Output:
 
 
 @contextlib.asynccontextmanager
-async def operated(folder: Path, **settings: Any) -> AsyncIterator[Node]:
-    """A hub with its operator's socket, as `serve` opens it."""
+async def operated(folder: Path, transport: str = "socket", **settings: Any) -> AsyncIterator[Node]:
+    """A hub with its operator's socket, as `serve` opens it. `http` uses the admin API."""
     async with hubs.running(folder, **settings) as hub:
         data_dir = Path(settings.get("data_dir", folder / "data"))
         log = quiet_log(hub.faults)
@@ -123,7 +121,7 @@ async def operated(folder: Path, **settings: Any) -> AsyncIterator[Node]:
         with control_socket.short_path(data_dir, fresh=True) as path:
             await UnixSite(runner, path).start()
         try:
-            if TRANSPORT == "socket":
+            if transport == "socket":
                 yield Node(hub, data_dir)
             else:
                 admin = await hub.user(REMOTE_ADMIN, admin=True, permissions=("admin",))

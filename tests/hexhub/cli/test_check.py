@@ -21,8 +21,8 @@ FAILED, USAGE, REFUSED, AWAY = 1, 2, 5, 6
 
 
 @pytest.fixture
-async def node(tmp_path: Path) -> AsyncIterator[Node]:
-    async with operated(tmp_path) as node:
+async def node(tmp_path: Path, transport: str) -> AsyncIterator[Node]:
+    async with operated(tmp_path, transport) as node:
         mara = await node.hub.user("mara")
         for version in ("1.0.0", "1.2.0"):
             await mara.publish(tarball("acorn", version, {"src/a.erl": b"-module(a).\n"}))

@@ -29,7 +29,7 @@ numbers = count()
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Node]:
     """A hub whose operator's socket is open."""
-    async with operated(tmp_path_factory.mktemp("node")) as opened:
+    async with operated(tmp_path_factory.mktemp("node"), transport) as opened:
         yield opened
 
 
@@ -361,9 +361,11 @@ async def test_the_flag_wins_over_the_environment(node: Node, tmp_path: Path) ->
     assert done.code == DONE
 
 
-async def test_commands_work_with_a_very_long_data_directory_path(tmp_path: Path) -> None:
+async def test_commands_work_with_a_very_long_data_directory_path(
+    tmp_path: Path, transport: str
+) -> None:
     folder = tmp_path / ("long" * 20) / ("path" * 20)
-    async with operated(folder) as node:
+    async with operated(folder, transport) as node:
         assert len(str(node.data_dir / "admin.sock")) > 108
         await _user(node, "mara")
         assert "mara" in (await node("user", "list")).out

@@ -269,14 +269,14 @@ def test_doctor_reports_an_unreachable_bucket(
     assert not list(checks_network.check_bucket(settings(tmp_path)))
 
 
-async def test_a_check_that_times_out_on_a_running_node_fails(tmp_path, monkeypatch):
+async def test_a_check_that_times_out_on_a_running_node_fails(tmp_path, monkeypatch, transport):
     async def time_out(self, route, read=CheckInputs.read, **options):
         if route == "/backups":
             raise TimeoutError
         return await read(self, route, **options)
 
     monkeypatch.setattr(CheckInputs, "read", time_out)
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         output = await node("doctor", PORT=node.hub.url.rpartition(":")[2])
     assert "BAD   backups: not checked: timed out" in output.out
     assert output.code == 1

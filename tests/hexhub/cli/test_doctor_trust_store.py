@@ -74,9 +74,9 @@ def test_the_public_key_identifies_the_root(bundle):
     assert compromised_roots.find_in_files(None) == {}
 
 
-async def test_a_loaded_root_is_reported_after_its_removal(bundle, tmp_path):
+async def test_a_loaded_root_is_reported_after_its_removal(bundle, tmp_path, transport):
     clean = bundle.read_text()
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         bundle.write_text(clean + ROOT)
         context = trust_store.client_context(None)
         text = (await node("doctor", **store_variables())).out

@@ -22,8 +22,8 @@ PAGE = Path(__file__).parents[3] / "docs/reference/upgrade-notes.md"
 
 
 @pytest.fixture
-async def node(tmp_path):
-    async with operated(tmp_path) as running:
+async def node(tmp_path, transport):
+    async with operated(tmp_path, transport) as running:
         yield running
 
 

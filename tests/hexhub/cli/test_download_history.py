@@ -6,8 +6,8 @@ from tests.hexhub.cli.commands import operated
 from tests.hexhub.tasks.download_events import events
 
 
-async def test_every_format_has_all_pages_and_states_its_limits(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_every_format_has_all_pages_and_states_its_limits(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("mara")
         node.hub.hub.download_history.add(events(1001) + events(2, "jason"))
         await node.hub.hub.download_history.flush()

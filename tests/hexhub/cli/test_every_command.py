@@ -98,7 +98,7 @@ def test_each_completion_script_has_valid_shell_syntax(shell: str) -> None:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Node]:
-    async with operated(tmp_path_factory.mktemp("node")) as opened:
+    async with operated(tmp_path_factory.mktemp("node"), transport) as opened:
         yield opened
 
 

@@ -10,8 +10,10 @@ from tests.hexhub.cli.commands import operated, run
 
 
 @pytest.mark.socket_only("tests --data-dir and --config")
-async def test_global_options_are_accepted_before_between_and_after_subcommands(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_global_options_are_accepted_before_between_and_after_subcommands(
+    tmp_path, transport
+):
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("mara")
         config = tmp_path / "hub.toml"
         config.write_text(f'data_dir = "{node.data_dir}"\n')

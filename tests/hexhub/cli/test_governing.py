@@ -20,9 +20,9 @@ DONE, USAGE, NOT_FOUND, RULE = 0, 2, 3, 5
 
 
 @pytest_asyncio.fixture
-async def node(tmp_path: Path) -> AsyncIterator[Node]:
+async def node(tmp_path: Path, transport: str) -> AsyncIterator[Node]:
     """A hub whose operator's socket is open."""
-    async with operated(tmp_path / "node") as opened:
+    async with operated(tmp_path / "node", transport) as opened:
         yield opened
 
 

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Node]:
-    async with operated(tmp_path_factory.mktemp("node")) as opened:
+    async with operated(tmp_path_factory.mktemp("node"), transport) as opened:
         mara = await opened.hub.user("mara")
         await opened.hub.user("nora")
         assert (await opened("org", "create", "acme", "--admin", "mara")).code == 0
@@ -132,8 +132,10 @@ async def test_destructive_commands_prompt_on_a_terminal_and_support_dry_run(
     assert "nora" in (await node("user", "list")).out
 
 
-async def test_only_user_delete_needs_confirmation_without_a_terminal(tmp_path: Path) -> None:
-    async with operated(tmp_path) as node:
+async def test_only_user_delete_needs_confirmation_without_a_terminal(
+    tmp_path: Path, transport: str
+) -> None:
+    async with operated(tmp_path, transport) as node:
         await node("user", "create", "mara", "--email", "mara@example.org")
         await node("key", "create", "laptop", "--user", "mara")
         assert (await node("key", "revoke", "laptop", "--user", "mara")).code == 0

@@ -74,7 +74,7 @@ def test_examples_parse_and_appear_unwrapped_in_help(monkeypatch):
             COMMANDS[path].make_context(path, list(words))
 
 
-async def test_examples_run_against_a_hub(tmp_path):
+async def test_examples_run_against_a_hub(tmp_path, transport):
     paths = (
         "user create, org create, org invitation send, org invitation withdraw, org member add, "
         "org member role, org publishing, key create, key grant, key list, key revoke, "
@@ -83,7 +83,7 @@ async def test_examples_run_against_a_hub(tmp_path):
         "rules cooldown, rules deny, rules remove, rules license deny, sso map, sso remove, "
         "org member remove, org delete"
     )
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         nora = await node.hub.user("nora")
         for path in paths.split(", "):
             if path == "org publishing":  # a later example names this package
@@ -102,8 +102,8 @@ def test_alias_resolves_without_shadowing_a_command(alias, name):
         assert group.get_command(click.Context(group), alias) is expected
 
 
-async def test_aliases_accept_global_options_and_still_ask_for_confirmation(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_aliases_accept_global_options_and_still_ask_for_confirmation(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         where = ("--data-dir", str(node.data_dir))
         listed = await node("webhook", "ls", "--json", *where, DATA_DIR=str(tmp_path / "other"))
         assert (listed.code, listed.out) == (0, "[]\n")

@@ -19,14 +19,14 @@ SEEN = r"\x1b]0;pwned\x07\x1b[2J\r\nroot  everything\u202e\x9b31m"
 
 
 @pytest_asyncio.fixture
-async def node(tmp_path: Path) -> AsyncIterator[Node]:
+async def node(tmp_path: Path, transport: str) -> AsyncIterator[Node]:
     """A hub whose operator's socket is open, with a key from when names could be anything."""
 
     def rename(tx: Transaction) -> None:
         (key,) = tx.find(Key, "owner", "user:mara")
         tx.put(msgspec.structs.replace(key, name=HOSTILE))
 
-    async with operated(tmp_path / "node") as opened:
+    async with operated(tmp_path / "node", transport) as opened:
         await opened.hub.user("mara")
         await opened.hub.hub.store.transact(rename)
         yield opened

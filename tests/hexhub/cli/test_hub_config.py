@@ -27,8 +27,8 @@ def secret_file(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-async def node(tmp_path: Path) -> AsyncIterator[Node]:
-    async with operated(tmp_path / "node") as opened:
+async def node(tmp_path: Path, transport: str) -> AsyncIterator[Node]:
+    async with operated(tmp_path / "node", transport) as opened:
         for name in PEOPLE:
             await opened.hub.user(name)
         yield opened
@@ -183,7 +183,7 @@ BY_HAND = (
 
 
 async def test_an_export_reproduces_the_configuration_on_a_new_hub(
-    node: Node, tmp_path: Path
+    node: Node, tmp_path: Path, transport: str
 ) -> None:
     """Also a new one, where nobody has an account and no package is there."""
     mara = await node.hub.key("mara", "api")
@@ -201,7 +201,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
     }
     variable = re.search(r"HOOK_ACME_\d+", text)
     assert variable is not None
-    async with operated(tmp_path / "new") as new:
+    async with operated(tmp_path / "new", transport) as new:
         applied = await new("apply", "-f", write_config(tmp_path, text), **{variable[0]: CHAT})
         assert applied.code == 0, applied.err
         assert await exported(new) == text

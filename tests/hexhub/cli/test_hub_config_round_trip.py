@@ -102,9 +102,12 @@ hooks: {ci: {url: "https://ci.example.org/hex", secret: {env: CI_SECRET}, active
 
 
 @pytest.fixture
-async def hubs(tmp_path):
+async def hubs(tmp_path, transport):
     """Two hubs with the same accounts."""
-    async with operated(tmp_path / "old") as old, operated(tmp_path / "new") as new:
+    async with (
+        operated(tmp_path / "old", transport) as old,
+        operated(tmp_path / "new", transport) as new,
+    ):
         for node in (old, new):
             for name in ("mara", "tomas"):
                 await node.hub.user(name)

@@ -25,7 +25,7 @@ serial = count()
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def shared(tmp_path_factory, transport):
-    async with operated(tmp_path_factory.mktemp("hub")) as node:
+    async with operated(tmp_path_factory.mktemp("hub"), transport) as node:
         mara, *_ = [await node.hub.user(name) for name in ("mara", "nora", "olga")]
         yield node, mara
 

@@ -44,9 +44,12 @@ class Hubs:
 
 
 @pytest.fixture
-async def hubs(tmp_path):
+async def hubs(tmp_path, transport):
     """Two hubs with the same rules, after their first transfer."""
-    async with operated(tmp_path / "source") as source, operated(tmp_path / "inside") as inside:
+    async with (
+        operated(tmp_path / "source", transport) as source,
+        operated(tmp_path / "inside", transport) as inside,
+    ):
         hubs = Hubs(*[await Site.create(node, tmp_path / "export") for node in (source, inside)])
         for node in (source, inside):
             await add_rules(node, "advisory high", "retired", repository="acme")

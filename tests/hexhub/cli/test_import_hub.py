@@ -63,7 +63,7 @@ async def two(
     tmp_path = tmp_path_factory.mktemp("two")
     async with AsyncExitStack() as stack:
         source = await stack.enter_async_context(hubs.running(tmp_path / "source"))
-        node = await stack.enter_async_context(operated(tmp_path / "here"))
+        node = await stack.enter_async_context(operated(tmp_path / "here", transport))
         mara = await source.user("mara")
         for name in ("zoe", "mara", "olga"):
             await node.hub.user(name)
@@ -302,10 +302,10 @@ async def test_an_unqualified_dependency_stays_private_before_it_is_imported(
 
 
 async def test_releases_that_a_rule_of_the_source_hides_are_listed(
-    two: ImportHubs, tmp_path: Path
+    two: ImportHubs, tmp_path: Path, transport: str
 ) -> None:
     await two.node.hub.organization("cooled", Person(two.node.hub, "zoe", None))
-    async with operated(tmp_path) as source:
+    async with operated(tmp_path, transport) as source:
         mara = await source.hub.user("mara")
         await source.hub.organization("acme", mara)
         for body in (package("oak"), package("oak", "2.0.0"), package("pine")):

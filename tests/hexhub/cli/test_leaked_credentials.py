@@ -32,8 +32,8 @@ def commands(heading):
     return map(shlex.split, re.findall(r"^ *(?:.+\| )?hexhub (.+)$", section, re.MULTILINE))
 
 
-async def test_the_procedures_find_the_downloads_of_a_revoked_key(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_the_procedures_find_the_downloads_of_a_revoked_key(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         key = await node.hub.user("olaf")
         await key.publish(package("jason", "1.4.0"))
         await key.get("/tarballs/jason-1.4.0.tar")
@@ -47,13 +47,15 @@ async def test_the_procedures_find_the_downloads_of_a_revoked_key(tmp_path):
 
 @pytest.mark.parametrize("state", ["valid", "revoked", "expired", "suspended", "unknown"])
 @pytest.mark.parametrize("path", ["/api/users/me", "/repos/acme/names"])
-async def test_the_request_log_identifies_a_key_from_its_secret(tmp_path, monkeypatch, state, path):
+async def test_the_request_log_identifies_a_key_from_its_secret(
+    tmp_path, monkeypatch, state, path, transport
+):
     records = []
     monkeypatch.setattr(request_log.RequestLog, "enabled", True)
     monkeypatch.setattr(
         request_log.RequestLog, "_add_through_logger", lambda _, record: records.append(record)
     )
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("olaf")
         name = 'the "ci" key'
         created = await node(
@@ -113,13 +115,13 @@ async def administrator(hub):
 
 
 @pytest.mark.parametrize("kind", ["personal", "organization", "job", "sign-in"])
-async def test_the_page_finds_every_download_and_change(tmp_path, monkeypatch, kind):
+async def test_the_page_finds_every_download_and_change(tmp_path, monkeypatch, kind, transport):
     records = []
     monkeypatch.setattr(request_log.RequestLog, "enabled", True)
     monkeypatch.setattr(
         request_log.RequestLog, "_add_through_logger", lambda _, record: records.append(record)
     )
-    async with operated(tmp_path) as node, issuing() as issuer:
+    async with operated(tmp_path, transport) as node, issuing() as issuer:
         hub, page = node.hub, PAGE.read_text() + REFERENCE.read_text()
         olaf = await hub.user("olaf")
         await hub.organization("acme", olaf)
@@ -185,8 +187,10 @@ async def test_the_page_finds_every_download_and_change(tmp_path, monkeypatch, k
             } == changes
 
 
-async def test_records_without_an_identity_are_reported_and_still_verify(tmp_path, monkeypatch):
-    async with operated(tmp_path) as node:
+async def test_records_without_an_identity_are_reported_and_still_verify(
+    tmp_path, monkeypatch, transport
+):
+    async with operated(tmp_path, transport) as node:
         hub = node.hub
         await hub.organization("acme", await hub.user("olaf"))
         (_, token), _ = await leak(node, None, "organization")
@@ -204,8 +208,8 @@ async def test_records_without_an_identity_are_reported_and_still_verify(tmp_pat
             assert (await node("audit", "verify", str(tmp_path / "log"))).code == expected
 
 
-async def test_account_recovery_locks_out_the_attacker(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_account_recovery_locks_out_the_attacker(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         hub = node.hub
         key = await hub.user("olaf", password=STOLEN, admin=True)
         await second_factor(hub, "olaf")

@@ -284,8 +284,8 @@ def test_misspelled_variable_of_the_service_is_a_warning(machine):
 
 
 @pytest.mark.socket_only("tests the selection of a local node")
-async def test_change_names_its_target_on_standard_error(machine, tmp_path):
-    async with operated(tmp_path) as node:
+async def test_change_names_its_target_on_standard_error(machine, tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         machine.write("hexhub.toml", "not TOML")  # the socket needs no settings
         implicit = {"DATA_DIR": "", "HOME": str(tmp_path / "home")}
         await node.hub.user("mara")

@@ -41,7 +41,9 @@ class MirrorSite:
 
 
 @pytest_asyncio.fixture
-async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterator[MirrorSite]:
+async def place(
+    tmp_path: Path, upstream_keys: tuple[Path, Path], transport: str
+) -> AsyncIterator[MirrorSite]:
     """A mirror of an upstream with pine and oak, and a team with core at the mirror."""
     private = str(upstream_keys[0])
     async with hubs.running(tmp_path / "upstream", signing_key_file=private) as upstream:
@@ -50,7 +52,9 @@ async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterat
             await author.publish(package(name))
         async with (
             faults.fault_proxy(upstream.url) as between,
-            operated(tmp_path / "node", **mirror_settings(between, upstream_keys)) as node,
+            operated(
+                tmp_path / "node", transport, **mirror_settings(between, upstream_keys)
+            ) as node,
         ):
             mara = await node.hub.user("mara")
             await node.hub.organization("acme", mara)

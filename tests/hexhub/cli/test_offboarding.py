@@ -43,9 +43,11 @@ INVITED = {"email": "home@example.net", "role": "admin"}
 
 
 @pytest.fixture
-async def node(tmp_path, core):
+async def node(tmp_path, core, transport):
     """A hub where vera, an administrator of acme, has created one grant of each kind."""
-    async with operated(tmp_path, hexhub_hook_hosts="127.0.0.1", secret_scan="warn") as node:
+    async with operated(
+        tmp_path, transport, hexhub_hook_hosts="127.0.0.1", secret_scan="warn"
+    ) as node:
         hub = node.hub
         node.mara = await hub.user("mara", admin=True, password=PASSWORD)
         vera = await hub.user("vera")

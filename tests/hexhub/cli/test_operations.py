@@ -10,8 +10,8 @@ async def statuses(node):
     return [(await node.hub.nobody.get(path)).status for path in paths]
 
 
-async def test_a_drained_node_fails_its_health_checks_but_serves(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_a_drained_node_fails_its_health_checks_but_serves(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         assert "remains the leader" in (await node("cluster", "drain")).out
         assert await statuses(node) == [200, 503, 503, 200]
         assert "is drained" in (await node("cluster", "status")).out
@@ -20,16 +20,16 @@ async def test_a_drained_node_fails_its_health_checks_but_serves(tmp_path):
 
 
 @pytest.mark.socket_only("a former member cannot authenticate callers")
-async def test_a_former_member_serves_only_monitoring_and_commands(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_a_former_member_serves_only_monitoring_and_commands(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         node.hub.hub.node.former_member = True
         assert await statuses(node) == [200, 503, 503, 503]
         status = await node("cluster", "status")
         assert (status.code, "hexhub cluster init" in status.out) == (6, True)
 
 
-async def test_a_replica_that_cannot_rejoin_leaves_the_balancer(tmp_path, monkeypatch):
-    async with operated(tmp_path) as node:
+async def test_a_replica_that_cannot_rejoin_leaves_the_balancer(tmp_path, monkeypatch, transport):
+    async with operated(tmp_path, transport) as node:
         refusal = "a member named replica1 already exists"
         monkeypatch.setattr(type(node.hub.hub.node), "rejoin_refusal", refusal)
         assert await statuses(node) == [200, 503, 503, 200]

@@ -41,8 +41,8 @@ ADVISORY = {
 
 
 @pytest.fixture
-async def site(tmp_path):
-    async with operated(tmp_path) as node:
+async def site(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         site = await Site.create(node, tmp_path / "export")
         await site.post("/api/publish", data=package("open"))
         await site.publish(package("core"))
@@ -65,7 +65,9 @@ def change_before(monkeypatch, step, change):
     monkeypatch.setattr(ExportSource, step, changed)
 
 
-async def test_another_hub_imports_the_export_without_a_difference(site, tmp_path_factory):
+async def test_another_hub_imports_the_export_without_a_difference(
+    site, tmp_path_factory, transport
+):
     await site.retire()
     await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY]})
     assert (await site.export())["copied"] == 5
@@ -78,7 +80,7 @@ async def test_another_hub_imports_the_export_without_a_difference(site, tmp_pat
         actors = [row.by for row in view.scan(AuditRecord) if row.action == "registry.export"]
     assert actors == [site.node.audit_actor]
 
-    async with operated(tmp_path_factory.mktemp("other")) as node:
+    async with operated(tmp_path_factory.mktemp("other"), transport) as node:
         other = await Site.create(node, site.folder)
         await other.rotate()  # test hubs share a key
         for name in ("hexpm", "acme"):
@@ -283,10 +285,12 @@ async def test_content_requires_the_callers_recent_audit_record(site):
     assert await status() == 422
 
 
-async def test_a_hub_that_lost_its_data_does_not_empty_the_export(site, tmp_path_factory):
+async def test_a_hub_that_lost_its_data_does_not_empty_the_export(
+    site, tmp_path_factory, transport
+):
     await site.export()
     files = site.files()
-    async with operated(tmp_path_factory.mktemp("recreated")) as node:
+    async with operated(tmp_path_factory.mktemp("recreated"), transport) as node:
         assert node.hub.hub.keys.registry.public.pem.encode() == files["repos/acme/public_key"]
         recreated = await Site.create(node, site.folder)
         for options in ((), ("--repository=acme",)):

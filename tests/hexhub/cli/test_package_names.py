@@ -17,7 +17,7 @@ FORK = ("package allow acme/pine", "publish")
 
 
 @pytest.fixture
-async def node(tmp_path, upstream_keys):
+async def node(tmp_path, upstream_keys, transport):
     """Builds have used the upstream's pine."""
     async with AsyncExitStack() as stack:
         upstream = await stack.enter_async_context(
@@ -25,7 +25,7 @@ async def node(tmp_path, upstream_keys):
         )
         await (await upstream.user("author")).publish(package("pine"))
         settings = mirrors.mirror_settings(upstream, upstream_keys)
-        node = await stack.enter_async_context(operated(tmp_path / "hub", **settings))
+        node = await stack.enter_async_context(operated(tmp_path / "hub", transport, **settings))
         node.mara = await node.hub.user("mara", admin=True, password=PASSWORD)
         for name in ("acme", "zenith"):
             await node.hub.organization(name, node.mara)

@@ -85,10 +85,10 @@ def test_invalid_commands_are_detected(line):
     assert usage_error(hexhub, shlex.split(found))
 
 
-async def test_operator_snippets_run(tmp_path, monkeypatch):
+async def test_operator_snippets_run(tmp_path, monkeypatch, transport):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "passphrase.txt").write_text("correct horse battery\n")
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         target = snippets.Target(node.hub.url, "acme", node.hub.hub.keys.fingerprint)
         lines = [snippets.render(name, target) for name in snippets.CATALOG]
         await node.hub.organization("acme", await node.hub.user("mara"))
@@ -100,8 +100,8 @@ async def test_operator_snippets_run(tmp_path, monkeypatch):
     assert (tmp_path / "data/upstream.pem").read_bytes() == node.hub.hub.keys.public_key_pem
 
 
-async def test_the_suggested_command_revokes_a_key_with_any_name(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_the_suggested_command_revokes_a_key_with_any_name(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         await node.hub.organization("acme", await node.hub.user("mara"))
         for name in ("-x ci", "--help", "it's"):
             created = await node("key", "create", "--org", "acme", "--preset", "fetch", "--", name)

@@ -99,9 +99,9 @@ def in_header(notices):
 
 
 @pytest.fixture
-async def via(tmp_path):
+async def via(tmp_path, transport):
     """vera administers acme, has created a key and a publisher, and co-owns a public package."""
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         hub = node.hub
         mara = await hub.user("mara", admin=True, password=PASSWORD)
         via = Interfaces(node, mara, await hub.key("mara", "admin", "hub"))

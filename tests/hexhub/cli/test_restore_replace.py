@@ -25,7 +25,7 @@ def content(folder):
 
 
 @pytest.fixture
-async def restore(tmp_path):
+async def restore(tmp_path, transport):
     """Restores a backup, which is inside the data directory of an existing hub."""
     data = tmp_path / "target"
     for name in ("cluster/META", "storage/ab/old", "secret", "tls/ca.pem", "backups/other"):
@@ -34,7 +34,7 @@ async def restore(tmp_path):
     (data / "hexhub.toml").write_text("")
     (data / "passphrase").write_text("correct horse battery\n")
     arguments = (str(data / "backups/hub.tar.gz"), "--passphrase-file", str(data / "passphrase"))
-    async with operated(tmp_path / "source", anonymous_read="false") as node:
+    async with operated(tmp_path / "source", transport, anonymous_read="false") as node:
         assert (await node("backup", "create", *arguments)).code == 0
 
     def command(*more, **environ):

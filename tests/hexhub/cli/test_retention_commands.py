@@ -6,8 +6,8 @@ from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 
 
-async def test_commands_show_the_effective_policy_and_its_origin(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_commands_show_the_effective_policy_and_its_origin(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
 
         async def run(line):
             result = await node("retention", *line.split())

@@ -22,10 +22,10 @@ PASSWORD = "correct horse battery staple"
 
 
 @pytest.fixture
-async def node(tmp_path):
+async def node(tmp_path, transport):
     (tmp_path / "old").write_text(OLD)
     (tmp_path / "new").write_text(NEW)
-    async with operated(tmp_path) as running:
+    async with operated(tmp_path, transport) as running:
         yield running
 
 

@@ -173,16 +173,16 @@ def test_an_unreachable_peer_or_occupied_port_is_refused():
 
 
 @pytest.mark.socket_only("it reads the data directory")
-async def test_the_data_of_a_stopped_node_is_classified_and_retained(tmp_path):
+async def test_the_data_of_a_stopped_node_is_classified_and_retained(tmp_path, transport):
     def classify():
         return existing_data.classify(Options(str(tmp_path / "data"), None, hub="")).kind
 
     assert classify() == "none"
-    async with operated(tmp_path):
+    async with operated(tmp_path, transport):
         with pytest.raises(Failed, match="cannot check the data"):
             await asyncio.to_thread(classify)
     assert classify() == "blank"
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("mara")
     assert classify() == "single"
     other_secret = load({"DATA_DIR": "data", "SECRET_KEY_BASE": "t" * 32}, checkout=tmp_path)

@@ -37,8 +37,8 @@ def new():
 
 
 @pytest.fixture
-async def node(tmp_path):
-    async with operated(tmp_path) as running:
+async def node(tmp_path, transport):
+    async with operated(tmp_path, transport) as running:
         yield running
 
 
@@ -64,8 +64,8 @@ async def assert_resigned(hub, client, paths, new):
 
 
 @pytest.mark.parametrize("face", ["hot", pytest.param("readers", marks=pytest.mark.release)])
-async def test_hosted_and_filtered_resources_are_signed_again(tmp_path, face, new):
-    async with operated(tmp_path, face=face) as node:
+async def test_hosted_and_filtered_resources_are_signed_again(tmp_path, face, new, transport):
+    async with operated(tmp_path, transport, face=face) as node:
         mara = await node.hub.user("mara")
         await node.hub.organization("acme", mara)
         for repository in (None, "acme"):
@@ -118,14 +118,14 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
 
 @pytest.mark.socket_only("uses two hubs")
 async def test_a_file_with_the_old_signature_is_replaced_while_caching_is_paused(
-    tmp_path, new, monkeypatch
+    tmp_path, new, monkeypatch, transport
 ):
     pem = tmp_path / "upstream.pem"
     pem.write_bytes(signing_key.public_key_pem(OLD))
     async with hubs.running(tmp_path / "upstream") as upstream:
         await (await upstream.user("author")).publish(package("oak"))
         settings = mirrors.mirror_settings(upstream, (None, pem))
-        async with operated(tmp_path / "hub", **settings) as node:
+        async with operated(tmp_path / "hub", transport, **settings) as node:
             assert (await node("mirror", "add", "oak")).code == 0
         await rotate(upstream, new)
         pem.write_bytes(signing_key.public_key_pem(new))
@@ -136,7 +136,7 @@ async def test_a_file_with_the_old_signature_is_replaced_while_caching_is_paused
 
 
 @pytest.mark.socket_only("uses three hubs")
-async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new):
+async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new, transport):
     pem, bundle = tmp_path / "upstream.pem", str(tmp_path / "bundle.tar")
     async with hubs.running(tmp_path / "upstream") as upstream:
         await (await upstream.user("author")).publish(package("oak"))
@@ -145,10 +145,12 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
         for key in (OLD, new):
             pem.write_bytes(signing_key.public_key_pem(key))
             if key is new:
-                async with operated(tmp_path / "offline", offline="true", **settings) as offline:
+                async with operated(
+                    tmp_path / "offline", transport, offline="true", **settings
+                ) as offline:
                     assert (await offline("mirror", "import", bundle)).code != 0
                     assert "current key" in (await offline("mirror", "export", bundle)).err
-            async with operated(tmp_path / "online", **settings) as online:
+            async with operated(tmp_path / "online", transport, **settings) as online:
                 # The export begins while the downloads are still being stored.
                 online.hub.timings.mirror_store_delay_s = 0.5
                 if key is OLD:
@@ -156,7 +158,9 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
                     await rotate(upstream, new)
                 done = await online("mirror", "export", bundle)
                 assert done.code == 0, done
-            async with operated(tmp_path / "offline", offline="true", **settings) as offline:
+            async with operated(
+                tmp_path / "offline", transport, offline="true", **settings
+            ) as offline:
                 done = await offline("mirror", "import", bundle)
                 assert done.code == 0, done
                 payload(await offline.hub.nobody.get("/packages/oak"), key)

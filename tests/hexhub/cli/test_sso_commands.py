@@ -15,8 +15,8 @@ from tests.hexhub.cli.commands import operated
 from tests.support import provider as providers
 
 
-async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
-    async with operated(tmp_path) as node:
+async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path, transport: str) -> None:
+    async with operated(tmp_path, transport) as node:
         hub = node.hub.hub
         await node.hub.user("nils")
         await node.hub.organization("acme", await node.hub.user("mara"))
@@ -55,8 +55,10 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
         assert json.loads((await node("sso", "list", "--json")).out) == []
 
 
-async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(tmp_path: Path) -> None:
-    async with operated(tmp_path) as node:
+async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(
+    tmp_path: Path, transport: str
+) -> None:
+    async with operated(tmp_path, transport) as node:
         for words, code, message in (
             (("map", "dev"), 2, "acme:write, or --admin"),
             (("map", "dev", "acme:write", "--admin"), 2, "either"),
@@ -69,9 +71,9 @@ async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(tmp_path:
             assert (output.code, message in output.err) == (code, True), (words, output)
 
 
-async def test_sso_map_handles_users_with_a_thousand_groups(tmp_path: Path) -> None:
+async def test_sso_map_handles_users_with_a_thousand_groups(tmp_path: Path, transport: str) -> None:
     """A transaction has a greatest size, which the names of some people's groups exceed together."""
-    async with operated(tmp_path) as node:
+    async with operated(tmp_path, transport) as node:
         hub = node.hub.hub
         await node.hub.organization("acme", await node.hub.user("mara"))
         people = {}
@@ -82,10 +84,10 @@ async def test_sso_map_handles_users_with_a_thousand_groups(tmp_path: Path) -> N
         assert "10 users" in (await node("sso", "map", "dev", "acme:read")).out
 
 
-async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
+async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path, transport):
     async with (
         providers.providing() as acme,
-        operated(tmp_path, **providers.settings(acme)) as node,
+        operated(tmp_path, transport, **providers.settings(acme)) as node,
     ):
         store, now = node.hub.hub.store, node.hub.clock.now()
         assert (await node("sso", "status")).out == "No users need attention.\n"
@@ -103,8 +105,8 @@ async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
         assert "Accounts detached from SCIM: nils" in report
 
 
-async def test_resume_reports_a_remaining_suspension(tmp_path):
-    async with operated(tmp_path) as node:
+async def test_resume_reports_a_remaining_suspension(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("mara")
         await node.hub.hub.store.transact(
             suspension.add, OPERATOR, "mara", "scim", node.hub.clock.now()

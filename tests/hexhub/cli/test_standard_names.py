@@ -11,8 +11,8 @@ from tests.hexhub.cli.commands import operated
 
 
 @pytest.fixture
-async def node(tmp_path):
-    async with operated(tmp_path) as node:
+async def node(tmp_path, transport):
+    async with operated(tmp_path, transport) as node:
         await node.hub.user("mara")
         assert (await node("org", "create", "acme", "--admin", "mara")).code == 0
         yield node

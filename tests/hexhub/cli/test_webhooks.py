@@ -10,8 +10,8 @@ from tests.hexhub.tasks.webhook_delivery import sending
 from tests.support.receiver import receiver
 
 
-async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
-    async with operated(tmp_path) as node, receiver() as inbox, sending(node.hub):
+async def test_a_hook_is_added_tested_and_removed(tmp_path: Path, transport: str) -> None:
+    async with operated(tmp_path, transport) as node, receiver() as inbox, sending(node.hub):
         created = await node("hook", "add", inbox.url, "--event", "release.*")
         assert created.code == 0, created.err
         assert created.out.startswith("whsec_")
@@ -32,9 +32,11 @@ async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
         assert (await node("hook", "add", "ftp://x")).code != 0
 
 
-async def test_the_suggested_command_tests_an_organization_webhook(tmp_path: Path) -> None:
+async def test_the_suggested_command_tests_an_organization_webhook(
+    tmp_path: Path, transport: str
+) -> None:
     async with (
-        operated(tmp_path) as node,
+        operated(tmp_path, transport) as node,
         receiver() as inbox,
         sending(node.hub),
     ):
@@ -48,8 +50,8 @@ async def test_the_suggested_command_tests_an_organization_webhook(tmp_path: Pat
         assert (unknown.code, "use --org for an organization" in unknown.err) == (3, True)
 
 
-async def test_an_invitation_is_sent_listed_and_withdrawn(tmp_path: Path) -> None:
-    async with operated(tmp_path) as node:
+async def test_an_invitation_is_sent_listed_and_withdrawn(tmp_path: Path, transport: str) -> None:
+    async with operated(tmp_path, transport) as node:
         await node.hub.organization("acme", await node.hub.user("mara"))
         sent = await node("org", "invitation", "send", "acme", "nia@example.org")
         assert "/invitation?key=" in sent.out, sent.err

@@ -46,12 +46,10 @@ EXIT_CODES = {
 
 
 @pytest.mark.release
-@pytest.mark.socket_only("selects both transports itself")
-async def test_output_and_exit_codes_are_equal(tmp_path, monkeypatch):
+async def test_output_and_exit_codes_are_equal(tmp_path):
     outputs = {}
     for transport in ("socket", "http"):
-        monkeypatch.setattr(commands, "TRANSPORT", transport)
-        async with commands.operated(tmp_path / transport) as node:
+        async with commands.operated(tmp_path / transport, transport) as node:
             mara = await node.hub.user("mara")
             await node.hub.user("nora")
             await node.hub.organization("acme", mara, nora="admin")
@@ -71,8 +69,8 @@ async def succeed(node, line):
     return json.loads(output.out)
 
 
-async def test_issuers_and_clients_are_added_and_removed(tmp_path):
-    async with commands.operated(tmp_path) as node, issuing() as issuer:
+async def test_issuers_and_clients_are_added_and_removed(tmp_path, transport):
+    async with commands.operated(tmp_path, transport) as node, issuing() as issuer:
         await succeed(node, f"issuer add ci {issuer.url} --kind github")
         assert (await succeed(node, "issuer test ci"))["keys"] == 1
         await succeed(node, "user create tomas --email tomas@example.org")
@@ -87,7 +85,7 @@ async def test_issuers_and_clients_are_added_and_removed(tmp_path):
         assert await succeed(node, f"client remove {client['client_id']}") == {"sessions": 0}
 
 
-async def test_imported_release_expires_and_is_restored(tmp_path):
+async def test_imported_release_expires_and_is_restored(tmp_path, transport):
     versions = ("1.0.0-rc.1", "1.0.0-rc.2", "1.0.0")
     releases = [{"package_name": "core", "version": each} for each in versions]
     files = {f"packages/core-{each}.tar.gz": package("core", each) for each in versions}
@@ -95,7 +93,7 @@ async def test_imported_release_expires_and_is_restored(tmp_path):
     files["owners.json"] = b"[]"
     files |= {"manifest.json": b"{}", "releases.json": json.dumps(releases).encode()}
     archive = phoenix_backup(tmp_path / "backup.tar", files)
-    async with commands.operated(tmp_path) as node:
+    async with commands.operated(tmp_path, transport) as node:
         await node.hub.user("mara")
         counts = (await succeed(node, f"import phoenix {archive} --user mara"))["counts"]
         assert (counts["users imported"], counts["release imported"]) == (1, 3)
@@ -111,14 +109,14 @@ async def test_imported_release_expires_and_is_restored(tmp_path):
         assert (await node.hub.nobody.get("/tarballs/core-1.0.0-rc.1.tar")).status == 200
 
 
-async def test_backups_and_cached_files_are_listed(tmp_path):
+async def test_backups_and_cached_files_are_listed(tmp_path, transport):
     settings = {
         "upstream_enabled": "true",
         "offline": "true",
         "upstream_repo_url": "http://127.0.0.1:1",
     }
     async with commands.operated(
-        tmp_path, hexhub_backup_dir=str(tmp_path / "backups"), **settings
+        tmp_path, transport, hexhub_backup_dir=str(tmp_path / "backups"), **settings
     ) as node:
         name = (await succeed(node, "backup run"))["name"]
         assert name in (await node("backup", "list")).out
@@ -126,7 +124,7 @@ async def test_backups_and_cached_files_are_listed(tmp_path):
 
 
 @pytest.mark.release
-async def test_backup_bucket_is_claimed(tmp_path, s3_server):
+async def test_backup_bucket_is_claimed(tmp_path, transport, s3_server):
     bucket = await buckets.make_bucket(s3_server, prefix="hub")
     async with buckets.faulty(s3_server) as (endpoint, _):
         settings = {
@@ -135,6 +133,6 @@ async def test_backup_bucket_is_claimed(tmp_path, s3_server):
             "hexhub_backup_s3_access_key_id": bucket.access_key_id,
             "hexhub_backup_s3_secret_access_key": bucket.secret_access_key,
         }
-        async with commands.operated(tmp_path, **settings) as node:
+        async with commands.operated(tmp_path, transport, **settings) as node:
             assert (await succeed(node, "backup claim --yes"))["claimed"]
             assert (await succeed(node, "backup list"))["problem"] is None
