@@ -6,6 +6,8 @@ loop, so the suspended one could never close.
 
 import ast
 
+import pytest
+
 from tests.support.node import ROOT
 
 SUSPENSIONS = (ast.Await, ast.AsyncFor, ast.AsyncWith)
@@ -29,6 +31,7 @@ def test_an_await_inside_a_view_is_found():
     assert suspended_lines(source) == [3]
 
 
+@pytest.mark.extended
 def test_the_source_never_awaits_inside_a_view():
     files = [path for name in ("hexhub", "cluster") for path in (ROOT / name).rglob("*.py")]
     sources = {path.relative_to(ROOT): path.read_text("utf-8") for path in files}

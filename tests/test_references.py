@@ -38,6 +38,7 @@ def missing(found: Iterator[tuple[Path, str | None]]) -> list[str]:
     ]
 
 
+@pytest.mark.extended
 def test_references_of_the_code_resolve() -> None:
     found = [
         (ROOT / match[1], match[2])
@@ -49,6 +50,7 @@ def test_references_of_the_code_resolve() -> None:
     assert missing(iter(found)) == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("page", tracked("*.md"), ids=lambda page: str(page.relative_to(ROOT)))
 def test_links_of_a_page_resolve(page: Path) -> None:
     links = IN_PAGES.finditer(page.read_text("utf-8"))
@@ -68,6 +70,7 @@ def test_every_code_block_declares_its_language() -> None:
     ] == []
 
 
+@pytest.mark.extended
 def test_no_file_refers_to_a_document_outside_the_repository() -> None:
     assert [
         f"{file.relative_to(ROOT)}: {match[0]}"

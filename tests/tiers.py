@@ -4,10 +4,8 @@ from pathlib import Path
 
 import pytest
 from hypothesis import settings
-from pytest_asyncio import is_async_test
 
 from tests import programs
-from tests.ci.selection import Selection
 
 ROOT = Path(__file__).parents[1]
 QUICK = "(smoke or not release) and not long"
@@ -18,7 +16,6 @@ DEFAULT = f"not {EXTENDED}"
 """The marker expression in pyproject.toml."""
 RELEASE = "(release or hypothesis) and not long"
 """The marker expression of `scripts/test.sh --release`."""
-EXTENDED_TESTS = Selection.read(ROOT / ".ci/extended.txt")
 RELEASE_DIRECTORIES = (
     "tests/end_to_end/browser/",
     "tests/aged_hub/",
@@ -32,19 +29,20 @@ RELEASE_DIRECTORIES = (
     "tests/hexhub/sandbox/",
 )
 """These tests start nodes, clients, workers or scripts. They run first, as they are slow."""
+SMOKE_FILES = (
+    "tests/end_to_end/test_backup.py",
+    "tests/end_to_end/test_cluster.py",
+    "tests/end_to_end/test_mirror.py",
+    "tests/end_to_end/test_mix.py",
+)
+"""The only files in those directories that the default tier imports."""
 RELEASE_FIXTURES = frozenset({"s3_server", "members"})
 """These fixtures start an S3 server, or members that hold real elections."""
 ORDER = (*RELEASE_DIRECTORIES, "tests/hexhub/access_model/", "tests/cluster/", "")
 TIMEOUTS_S = {"long": 3600, "release": 900}
-_first_cases = pytest.StashKey[dict[str, str]]()
 
 # Outside CI, Hypothesis would draw random examples, and fail a test on a busy machine as too slow.
 settings.load_profile("ci")
-
-
-def _starts_processes(path):
-    path = Path(path).absolute()
-    return any(path.is_relative_to(ROOT / each) for each in RELEASE_DIRECTORIES)
 
 
 def _is_quick_run(config):
@@ -74,12 +72,7 @@ def pytest_ignore_collect(collection_path, config):
     if not (_is_quick_run(config) and collection_path.match("test_*.py")):
         return None
     file = collection_path.relative_to(config.rootpath).as_posix()
-    if config.option.markexpr == DEFAULT and EXTENDED_TESTS.includes(file):
-        return True
-    is_unused = (
-        _starts_processes(collection_path) and "mark.smoke" not in collection_path.read_text()
-    )
-    return is_unused or None
+    return (file.startswith(RELEASE_DIRECTORIES) and file not in SMOKE_FILES) or None
 
 
 def pytest_itemcollected(item):
@@ -88,17 +81,8 @@ def pytest_itemcollected(item):
     for tier, seconds in TIMEOUTS_S.items():
         if item.get_closest_marker(tier) and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(seconds))
-    if EXTENDED_TESTS.includes(item.nodeid) or _is_further_case(item):
-        item.add_marker(pytest.mark.extended)
-
-
-def _is_further_case(item):
-    """Most async tests open a hub or a store, so the default tier runs one case of each."""
-    is_slower = item.get_closest_marker("release") or item.get_closest_marker("long")
-    if is_slower or not is_async_test(item):
-        return False
-    first_cases = item.parent.stash.setdefault(_first_cases, {})
-    return first_cases.setdefault(item.originalname, item.name) != item.name
+    if item.get_closest_marker("smoke") and not item.nodeid.startswith(SMOKE_FILES):
+        raise pytest.UsageError(f"add the file of {item.nodeid} to SMOKE_FILES in tests/tiers.py")
 
 
 def pytest_collection_modifyitems(config, items):

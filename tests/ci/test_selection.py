@@ -71,7 +71,6 @@ def test_the_parts_together_collect_every_test_that_is_not_long():
     default, extended = collect(), collect("-m", tiers.EXTENDED)
     assert {*in_parts, *default, *extended} == set(collect("-m", "not long"))
     assert set(default).isdisjoint(extended)
-    assert tiers.EXTENDED_TESTS.unmatched(extended) == []
 
 
 @pytest.mark.release
@@ -90,13 +89,3 @@ def test_a_selection_runs_only_its_tests_and_ci_prints_the_slowest_files(tmp_pat
     output = run_pytest(f"--selection={tmp_path / 'list'}", CI="true")
     assert re.search(r"^1 passed", output.text, re.M), output.text
     assert re.search(rf"slowest files.*\n +\d+ s  {file}\n", output.text)
-
-
-@pytest.mark.release
-def test_the_default_tier_has_one_case_of_a_matrix_unless_it_is_named(tmp_path):
-    name = "test_search_lists_the_topic_page_first"
-    (tmp_path / "list").write_text(f"tests/*/test_manual_search.py::{name}")
-    selection = f"--selection={tmp_path / 'list'}"
-    (first,), others = collect(selection), collect(selection, "-m", tiers.EXTENDED)
-    assert others
-    assert collect(selection, "-k", name) == [first, *others]

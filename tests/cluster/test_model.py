@@ -8,11 +8,14 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import settings, strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from cluster import Node, NodeSettings, Transaction
 from tests.cluster.tables import Note, schema
+
+pytestmark = pytest.mark.extended
 
 word = st.sampled_from(["", "a", "ab", "b", "é", "\x01", "\U0001f600"])
 author = st.none() | word

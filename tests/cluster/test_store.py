@@ -197,6 +197,7 @@ async def test_a_write_returns_only_when_the_other_voters_have_applied_it(
     assert await write == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("ready", "sole_voter", "cut_off"),
     [(False, True, False), (True, False, False), (True, False, True)],

@@ -13,6 +13,8 @@ import pytest
 from cluster import Change, KeyInvalid, Node, TooLarge, Transaction
 from tests.cluster.tables import Book, Counter, Note, increment, put
 
+pytestmark = pytest.mark.extended
+
 
 async def test_a_row_is_readable_when_its_write_returns(node: Node) -> None:
     await node.store.transact(put, Note(shelf="a", title="t", text="hello"))

@@ -27,7 +27,7 @@ from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
 from tests.programs import skip_or_fail
 from tests.support.polling import eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 
 BAD = {each["file"]: each for each in golden.load("bad.json")}
 LENIENT = {each["file"]: each for each in golden.load("lenient.json")}

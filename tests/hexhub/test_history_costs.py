@@ -49,6 +49,7 @@ async def releases(hub, mara):
     return rows
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "path",
     [
@@ -68,6 +69,7 @@ async def test_a_request_after_a_publish_reads_only_the_new_release(hub, mara, r
     assert read[Release] < 10
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "path",
     [

@@ -17,6 +17,8 @@ from tests.hexhub.hubs import AGENT, ERLANG, Person, TestHub
 from tests.hexhub.packages import crafted, docs, metadata, package
 from tests.hexhub.raw import wire
 
+pytestmark = pytest.mark.extended
+
 # The tests here drive a loop of their own: hypothesis calls a test many times, and one hub serves.
 
 

@@ -16,6 +16,8 @@ from tests.cluster.members import Members, written
 from tests.cluster.tables import Note, put
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 LARGE = os.urandom(3000).hex()
 COUNT = 500
 

@@ -224,7 +224,7 @@ class JournalIsAList(RuleBasedStateMachine):
             self.directory.cleanup()
 
 
-TestJournalIsAList = JournalIsAList.TestCase
+TestJournalIsAList = pytest.mark.extended(JournalIsAList.TestCase)
 TestJournalIsAList.settings = settings(max_examples=40, stateful_step_count=25, deadline=None)
 
 

@@ -21,6 +21,8 @@ from tests.cluster.conftest import OpenNode
 from tests.cluster.proposal_link import Link
 from tests.cluster.tables import Counter, Note, increment
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[3]
 
 

@@ -40,6 +40,7 @@ async def test_srv_records_supply_peer_names_and_ports() -> None:
         assert await Dns("_cluster._tcp." + NAME, 5000, resolver).peers() == expected
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["mute", "fails"])
 async def test_the_last_peers_are_retained_during_a_dns_outage(
     fault: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture

@@ -54,6 +54,7 @@ DAMAGE = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("snapshot", [True, False])
 @pytest.mark.parametrize(
     ("kind", "clean"),
@@ -153,6 +154,7 @@ async def test_a_bad_copy_does_not_replace_the_snapshot(filled, data, monkeypatc
     assert not filled.integrity.damage
 
 
+@pytest.mark.extended
 async def test_no_damage_crashes_the_check(filled, data, tmp_path):
     content, chance, found = snapshot_file(data).read_bytes(), random.Random(1), 0
     intact = file_check.check(snapshot_file(data), digest=True)

@@ -223,6 +223,7 @@ DAMAGE: dict[str, tuple[bool, Hand, str]] = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("what", DAMAGE)
 async def test_damaged_files_prevent_every_start_with_a_reason(
     open_node: OpenNode, data: Path, what: str

@@ -16,6 +16,8 @@ from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note
 from tests.cluster.writer import CRASHES, WRITERS
 
+pytestmark = pytest.mark.extended
+
 SEED = 20
 
 

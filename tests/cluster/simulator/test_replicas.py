@@ -55,6 +55,7 @@ def test_counting_a_replica_toward_a_commit_is_detected(monkeypatch):
         run_seeds(0, 100)
 
 
+@pytest.mark.extended
 def test_counting_a_replica_toward_a_lease_or_read_index_is_detected(monkeypatch):
     real = Peers._quorum_confirmed_at
 

@@ -16,6 +16,8 @@ from tests.cluster.simulator.progress import require_commit, require_convergence
 from tests.cluster.simulator.rollbacks import REPLICA, RollbackWorld
 from tests.cluster.simulator.world import CLOCK_STEP, ROUND_SECONDS, simulate
 
+pytestmark = pytest.mark.extended
+
 SMALL_CHUNKS = {"snapshots.PIECE_BYTES": 256, "snapshots.WINDOW": 2}
 
 

@@ -13,6 +13,8 @@ from tests.cluster.simulator.invariants import Broken
 from tests.cluster.simulator.parameters import FAULTS
 from tests.cluster.simulator.world import run
 
+pytestmark = pytest.mark.extended
+
 SEEDS = 60
 RELEASE_SEEDS = 300
 LONG_SEEDS = 4000

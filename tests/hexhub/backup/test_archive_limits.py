@@ -77,6 +77,7 @@ async def test_unreadable_storage_is_reported_and_does_not_block_a_restore(tmp_p
     assert "could not be checked" in done.err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tables_only", [False, True])
 async def test_commands_and_pages_identify_a_tables_only_archive(tmp_path, settings, tables_only):
     folder = settings["HEXHUB_BACKUP_DIR"]

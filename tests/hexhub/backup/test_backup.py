@@ -42,6 +42,7 @@ async def filled(tmp_path: Path) -> AsyncIterator[TestHub]:
         yield hub
 
 
+@pytest.mark.extended
 async def test_a_restore_preserves_the_signing_key_users_and_packages(
     filled: TestHub, tmp_path: Path
 ) -> None:
@@ -60,6 +61,7 @@ async def test_a_restore_preserves_the_signing_key_users_and_packages(
         assert (await same.publish(package("after", "1.0.0"))).status == 201
 
 
+@pytest.mark.extended
 async def test_a_concurrent_publish_leaves_the_backup_consistent(
     filled: TestHub, tmp_path: Path
 ) -> None:
@@ -96,6 +98,7 @@ async def test_a_backup_lists_a_missing_object_and_contains_the_others(
     assert checked.objects == 1
 
 
+@pytest.mark.extended
 async def test_only_the_passphrase_decrypts_the_root_secret(
     filled: TestHub, tmp_path: Path
 ) -> None:
@@ -135,6 +138,7 @@ async def test_a_mismatched_signing_key_fingerprint_is_rejected(
         read.verify_root_secret(invalid, filled.hub.keys.root)
 
 
+@pytest.mark.extended
 async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Path) -> None:
     path = await backup(filled, tmp_path / "b")
     before = sorted(str(each) for each in (filled.folder / "data").rglob("*"))
@@ -143,6 +147,7 @@ async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Pat
     assert sorted(str(each) for each in (filled.folder / "data").rglob("*")) == before
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("step", [0, 1, 2, 3])
 async def test_an_interrupted_restore_prevents_startup_and_can_be_repeated(
     filled: TestHub, tmp_path: Path, step: int
@@ -248,6 +253,7 @@ def test_a_non_archive_file_fails_verification(tmp_path: Path) -> None:
         read.verify(tmp_path / "x")
 
 
+@pytest.mark.extended
 def test_a_tampered_root_secret_cannot_be_decrypted() -> None:
     locked = secret.encrypt(b"r" * 32, PASSPHRASE, b"s" * 16, b"n" * 12)
     assert secret.decrypt(locked, PASSPHRASE) == b"r" * 32
@@ -258,6 +264,7 @@ def test_a_tampered_root_secret_cannot_be_decrypted() -> None:
 # --- by the clock
 
 
+@pytest.mark.extended
 async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retained(
     filled: TestHub, tmp_path: Path
 ) -> None:

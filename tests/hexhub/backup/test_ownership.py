@@ -36,6 +36,8 @@ from tests.hexhub.storage.maintenance import (
 )
 from tests.support.clock import ManualClock
 
+pytestmark = pytest.mark.extended
+
 
 class Site:
     """The storage and the backup directory that several data directories use."""

@@ -7,6 +7,8 @@ import pytest
 from tests.hexhub.cli.name_scene import scene as scene
 from tests.support.advisories import record
 
+pytestmark = pytest.mark.extended
+
 
 async def import_records(scene, *records):
     (file := scene.folder / "advisories.json").write_text(json.dumps(records))

@@ -29,6 +29,8 @@ from tests.hexhub.packages import Requirement, docs, package
 from tests.support.locks import mix_lock
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 
 @dataclass
 class World:

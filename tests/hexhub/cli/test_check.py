@@ -75,6 +75,7 @@ async def test_sarif_has_the_path_from_the_git_root(node, tmp_path):
     assert '"uri":"apps/shop/mix.lock"' in output.out
 
 
+@pytest.mark.extended
 async def test_an_incomplete_check_exits_with_6(node, pair, tmp_path):
     pair.between.fault = "reset"
     arguments = (mix_lock({"pine": "1.0.0"}), "--hub", pair.hub.url, "--fail", "high")

@@ -18,7 +18,7 @@ from tests.hexhub.cli.commands import Node, operated, run
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 
 DONE, FAILED, USAGE, NOT_FOUND, RULE, NO_NODE = 0, 1, 2, 3, 5, 6
 PASSWORD = "a good password"

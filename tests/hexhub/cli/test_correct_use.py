@@ -13,6 +13,8 @@ from tests.hexhub.cli.name_scene import scene as scene
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(("preset", "warns"), [("fetch", False), ("publish", True)])
 async def test_only_a_key_with_the_same_permissions_counts_as_a_replacement(scene, preset, warns):

@@ -74,6 +74,7 @@ def test_the_public_key_identifies_the_root(bundle):
     assert compromised_roots.find_in_files(None) == {}
 
 
+@pytest.mark.extended
 async def test_a_loaded_root_is_reported_after_its_removal(bundle, tmp_path, transport):
     clean = bundle.read_text()
     async with operated(tmp_path, transport) as node:

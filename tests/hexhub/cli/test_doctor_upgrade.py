@@ -65,6 +65,7 @@ async def test_a_new_hub_has_no_action_and_no_pending_migration(node):
     assert (status["first_release"], status["migration"]["pending"]) == (__version__, False)
 
 
+@pytest.mark.extended
 async def test_an_action_applies_only_to_hubs_from_before_its_release(node):
     await remove_a_name_that_exists_upstream(node)
     for release, expected in ((__version__, []), ("0.10.0", []), ("", ["removed_names"])):
@@ -73,6 +74,7 @@ async def test_an_action_applies_only_to_hubs_from_before_its_release(node):
         assert finding(await report(node), "name clashes")["level"] == "note"
 
 
+@pytest.mark.extended
 async def test_actions_are_printed_once_after_the_other_findings_until_they_are_done(node):
     await created_by(node, "")
     code = (await node("doctor")).code
@@ -115,6 +117,7 @@ async def test_an_outside_owner_is_an_action_only_at_the_full_level(node):
         assert await actions(node) == expected
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("route", "about", "error"),
     [

@@ -46,6 +46,7 @@ def test_every_command_that_prints_data_has_a_json_option() -> None:
     )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", sorted(ALL))
 def test_the_help_of_every_command_has_a_summary_and_exit_codes(words: str) -> None:
     output = run(*words.split(), "--help", environ={})

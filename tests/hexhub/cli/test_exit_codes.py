@@ -32,6 +32,7 @@ def numbers(nodes):
                 yield from numbers(node.elts)
 
 
+@pytest.mark.extended
 def test_no_command_uses_a_bare_exit_code():
     files = sorted(Path(hexhub.cli.__file__).parent.rglob("*.py"))
     assert files

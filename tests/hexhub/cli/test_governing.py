@@ -16,6 +16,8 @@ from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 DONE, USAGE, NOT_FOUND, RULE = 0, 2, 3, 5
 
 

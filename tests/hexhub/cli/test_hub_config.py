@@ -64,6 +64,7 @@ async def test_apply_accepts_human_readable_sizes_and_ambiguous_yaml_names(
     assert found["rules"] == ["cooldown 7d"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "code", "message"),
     [

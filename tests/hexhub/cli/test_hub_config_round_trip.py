@@ -24,6 +24,8 @@ from tests.hexhub.cli.config_files import CHAT, KEY, write_config
 from tests.hexhub.packages import package
 from tests.support.source_registry import PEM
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).resolve().parents[3]
 ENTERPRISE = "https://ghe.corp.example/_services/token"
 DEFAULT_ISSUER = f"issuers: {{github: {{url: '{issuers.GITHUB.url}', kind: github}}}}"

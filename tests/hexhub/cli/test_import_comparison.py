@@ -234,6 +234,7 @@ async def test_stand_in_owner_is_removed_unless_they_used_the_package(scene, use
     }
 
 
+@pytest.mark.extended
 async def test_legacy_metadata_is_a_warning_only_for_an_import(scene):
     scene.repository = "hexpm"
     links = {"Git": "git@example.org:a.git", "Home": "https://example.org"}
@@ -483,6 +484,7 @@ async def test_file_and_key_mistakes_are_named(shared, tmp_path):
     assert "UPSTREAM_CA_FILE" in checked.out + checked.err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("history", ["none", "imported without owners", "owner added on the hub"])
 async def test_an_organization_retains_its_public_package(scene, history):
     organization, scene.repository = scene.repository, "hexpm"
@@ -517,6 +519,7 @@ async def test_an_organization_does_not_replace_a_maintainer_of_the_same_name(sc
     assert f"owner {organization} of {name}" in report["differences"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", [200, 401, 404])
 async def test_a_transfer_requires_evidence_of_an_organization(scene, status):
     organization, scene.repository = scene.repository, "hexpm"

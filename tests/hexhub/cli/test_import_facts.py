@@ -85,6 +85,7 @@ async def test_an_import_ends_only_a_retirement_that_the_hub_did_not_set(hubs):
     assert await hubs.status() == 403
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("removed", ["repos/acme/packages/core", "orgs/acme"])
 async def test_an_import_prints_the_command_that_removes_a_removed_release(hubs, removed):
     await hubs.source.post(f"{ADMIN}/{removed}/remove", {"reason": "Malware"})
@@ -195,6 +196,7 @@ async def test_the_hub_ignores_older_facts_from_a_concurrent_import(hubs):
     assert state.value["facts"]["releases"]["1.0.0"].get("retirement") == ["security", "Update"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("target", ["acme", "hexpm"])
 async def test_another_organizations_directory_needs_confirmation(hubs, target):
     for site in (hubs.source, hubs.inside):
@@ -220,6 +222,7 @@ async def test_a_sibling_directory_is_refused_before_its_organization_exists(hub
     assert "no differences" in await hubs.import_()
 
 
+@pytest.mark.extended
 async def test_a_release_that_a_complete_export_omits_is_reported(hubs):
     await hubs.source.publish()
     for site in (hubs.source, hubs.inside):
@@ -231,6 +234,7 @@ async def test_a_release_that_a_complete_export_omits_is_reported(hubs):
     assert "no differences" in await hubs.transfer("--include-blocked")
 
 
+@pytest.mark.extended
 async def test_docs_are_compared_with_the_newest_export(hubs, tmp_path):
     await hubs.source.post(f"{CORE}/1.0.0/docs", data=docs("first"))
     await hubs.source.export()

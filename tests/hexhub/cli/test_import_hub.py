@@ -30,7 +30,7 @@ from tests.hexhub.mirrors import mirroring
 from tests.hexhub.packages import Requirement, docs, package
 from tests.support.advisories import record
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 
 
 @dataclass

@@ -8,6 +8,8 @@ from tests.hexhub.cli.name_scene import scene as scene
 from tests.hexhub.packages import Requirement, package
 from tests.support.source_registry import FINGERPRINT, Registry
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def source():

@@ -45,6 +45,7 @@ async def test_the_procedures_find_the_downloads_of_a_revoked_key(tmp_path, tran
         assert (await key.get("/api/users/me")).status == 401
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("state", ["valid", "revoked", "expired", "suspended", "unknown"])
 @pytest.mark.parametrize("path", ["/api/users/me", "/repos/acme/names"])
 async def test_the_request_log_identifies_a_key_from_its_secret(
@@ -114,6 +115,7 @@ async def administrator(hub):
     return browser
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["personal", "organization", "job", "sign-in"])
 async def test_the_page_finds_every_download_and_change(tmp_path, monkeypatch, kind, transport):
     records = []

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import msgspec
+import pytest
 import pytest_asyncio
 
 from tests.hexhub import faults, hubs
@@ -17,6 +18,8 @@ from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.faults import Faults
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import package
+
+pytestmark = pytest.mark.extended
 
 DONE, FAILED, USAGE, NOT_FOUND, RULE = 0, 1, 2, 3, 5
 SUM = "0" * 64

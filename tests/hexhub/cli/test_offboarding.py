@@ -88,6 +88,7 @@ async def review(node, about="grants"):
     return [each for each in findings if each["about"] == about]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "departure",
     [
@@ -130,6 +131,7 @@ async def test_an_invitation_needs_its_senders_current_authority(node):
     assert (await node.mara.get(f"{ORG}/invitations")).value == []
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_doctor_lists_remaining_grants_until_the_printed_commands_are_run(node):
     assert await review(node) == []
@@ -249,6 +251,7 @@ async def test_webhook_events_of_one_transaction_keep_their_order(node):
     assert [(row.by, row.n) for row in due] == [(row.by, row.n) for row in written]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("source", ["file", "group"])
 async def test_pruning_and_losing_a_group_offboard(node, tmp_path, source):
     hub, file = node.hub.hub, tmp_path / "hub.yaml"
@@ -315,6 +318,7 @@ async def test_a_demotion_that_a_group_overrides_is_not_confirmed(node):
     assert "still has the admin role" in response.headers["x-hex-message"]
 
 
+@pytest.mark.extended
 async def test_removing_a_non_member_reports_that_nothing_changed(node):
     await node.hub.user("olaf")
     await operate(node, pending_members.add_pending, "acme", "nina", "read")
@@ -356,6 +360,7 @@ async def test_email_about_a_private_package_bypasses_a_departed_owner(node, dep
     }
 
 
+@pytest.mark.extended
 @private_and_public
 @pytest.mark.parametrize("way", ["command", "api", "page", "admin page", "group"])
 async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way):
@@ -403,6 +408,7 @@ async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way
     assert await review(node, "packages") == []
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_doctor_lists_the_public_packages_that_inherit_rules(node, core):
     await operate(node, publishing_rules.change, "acme", "", {"approvals": 1})

@@ -25,6 +25,8 @@ from tests.hexhub.packages import docs, package
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement
 
+pytestmark = pytest.mark.extended
+
 ALL = {"acme/core 1.0.0", "acme/core 2.0.0", "acme/web 1.0.0", "hexpm/open 1.0.0"}
 ADVISORY = {
     "id": "ACME-1",

@@ -11,6 +11,8 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 PINE = "/repo/tarballs/pine-1.0.0.tar"
 FORK = ("package allow acme/pine", "publish")

@@ -11,6 +11,8 @@ import pytest
 
 from hexhub.cli import hexhub
 
+pytestmark = pytest.mark.extended
+
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 LINES = sorted(
     {

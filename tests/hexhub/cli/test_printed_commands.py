@@ -16,6 +16,8 @@ from hexhub.schema import Key
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.printed_commands import COMMAND, texts
 
+pytestmark = pytest.mark.extended
+
 NOT_COMMANDS = {"open brackets"}
 PLACEHOLDER = re.compile(r"[A-Z_]+|…|\$.*|\[.*")
 

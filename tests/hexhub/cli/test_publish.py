@@ -53,6 +53,7 @@ async def test_a_failed_docs_upload_can_be_repeated(hub, mara, publish, docs):
     assert (public.code, (await hub.nobody.get("/api/packages/open")).status) == (0, 200)
 
 
+@pytest.mark.extended
 async def test_staging_and_secret_warnings_are_both_reported(hub, publish, docs):
     hub.hub.access_settings.secret_scan = "warn"
     rule = ("acme", "", {"approvals": 1}, hub.hub.now())

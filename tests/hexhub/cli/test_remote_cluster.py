@@ -125,6 +125,7 @@ async def test_every_job_that_changes_the_hub_can_be_reattached():
     assert names - {""} <= set(job_commands._printers(None, {}, False))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "command",
     [
@@ -218,6 +219,7 @@ async def test_concurrent_retries_through_different_nodes_start_one_job(pair):
     assert other.value["id"] != id
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "code"),
     [
@@ -378,6 +380,7 @@ async def test_history_retains_a_job_while_it_may_be_retried(pair, monkeypatch):
         assert view.get(Job, first.id) is None
 
 
+@pytest.mark.extended
 async def test_large_bodies_are_forwarded_in_both_directions(pair, tmp_path, monkeypatch):
     tarball = package("large", text=os.urandom(1_500_000).hex())
     (tmp_path / "tarballs").mkdir()
@@ -483,6 +486,7 @@ async def test_a_slow_backup_bucket_is_reported_through_a_job(pair, monkeypatch)
     assert (await pair.newest_job())["kind"] == "backup list"
 
 
+@pytest.mark.extended
 async def test_package_move_and_removal_are_jobs_only_on_request(pair):
     root, base = Person(pair.a, "root", pair.key), "/repos/{}/packages/plain"
     await pair.a.organization("target", root)

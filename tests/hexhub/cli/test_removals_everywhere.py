@@ -119,6 +119,7 @@ async def via(tmp_path, transport):
         assert not hub.undocumented()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("removal", "interface", "target"),
     [(removal, *way) for removal, ways in REMOVALS.items() for way in ways],
@@ -197,6 +198,7 @@ async def test_an_apply_lists_unmanaged_access_without_changing_it(via):
     assert await via.apply(WITHOUT_VERA) == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "warns"),
     [

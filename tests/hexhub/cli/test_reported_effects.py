@@ -28,6 +28,8 @@ from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.support.advisories import record
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["scene"]
 PASSWORD = "a good password"
 VENDOR_TARBALLS = [

@@ -16,7 +16,7 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.s3 import S3Storage
 from tests.hexhub.cli.commands import operated, run
 
-pytestmark = pytest.mark.socket_only("restores on the local machine")
+pytestmark = [pytest.mark.extended, pytest.mark.socket_only("restores on the local machine")]
 
 
 def content(folder):

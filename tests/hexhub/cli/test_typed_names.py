@@ -487,6 +487,7 @@ async def test_an_unknown_name_is_not_an_empty_result(scene):
     assert [line for line in REFUSING if not is_reported(await scene.node(*line.split()))] == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "case",
     [case for case in CASES if case.line.startswith(("rules deny {}", "rules explain", "apply"))],

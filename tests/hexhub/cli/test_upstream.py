@@ -52,6 +52,7 @@ async def test_add_explains_each_mistake_and_stores_nothing(world):
     assert await value(world.node, "upstream", "list") == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", [402, 403])
 @pytest.mark.parametrize(("covered", "verified"), [(9, 8), (6, 4), (1, 0), (0, None)])
 async def test_add_explains_a_license_that_excludes_releases(world, status, covered, verified):
@@ -142,6 +143,7 @@ async def test_organization_cannot_be_deleted_while_it_has_an_upstream(world):
     assert "hexhub upstream remove" in output.err.replace(f"--hub {world.hub.url} ", "")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lock", [MIX_LOCK, REBAR_LOCK], ids=["mix", "rebar3"])
 async def test_prefetch_uses_the_upstream_of_each_locked_release(world, lock):
     await world.add("--package", "oban_pro")

@@ -40,6 +40,7 @@ async def affected_packages(world):
     return sorted(name for row in rows for name in row["packages"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("added_first", [True, False])
 @pytest.mark.parametrize("url", ["{vendor}/", "{hub}/upstreams/oban"])
 async def test_advisory_applies_to_the_vendor_only(world, url, added_first):
@@ -109,6 +110,7 @@ def stored(world):
         return [replace(row, statements=(), revised_at=None) for row in advisories.list_all(view)]
 
 
+@pytest.mark.extended
 async def test_export_carries_advisories_and_withdrawals_in_any_order(world, inside):
     await import_advisory(world, "pkg:hex/jason", "pkg:hex/oban/oban_pro")
     older = await export(world, "older.tar", "--upstream", "oban")
@@ -135,6 +137,7 @@ async def test_public_export_names_no_other_package(world, inside):
     assert (json.loads(text)["format"], len(json.loads(text)["advisories"])) == (1, 1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_partial", [False, True])
 async def test_import_replaces_only_the_entries_that_it_covers(world, inside, is_partial):
     others = ("pkg:hex/acme/core", "pkg:hex/oban/oban_pro")

@@ -93,6 +93,7 @@ async def test_a_replaced_release_invalidates_the_saved_value(
     assert await derived(store, path) == ({"ash"}, {"ash": ("2.0.0",)})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("damage", ["flipped", "cut", "empty", "other version"])
 async def test_a_corrupt_or_foreign_cache_file_is_rebuilt(
     hub: TestHub, mara: Person, tmp_path: Path, damage: str, monkeypatch: pytest.MonkeyPatch

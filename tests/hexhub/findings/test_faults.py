@@ -22,6 +22,8 @@ from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.storage.maintenance import path_of, publish, run_task
 from tests.support import provider as providers
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 FAULTS = []
 

@@ -9,6 +9,8 @@ import pytest
 from tests.hexhub.formats import fuzzing
 from tests.tiers import ROOT
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the memory limit needs Linux")
 @pytest.mark.parametrize("target", fuzzing.TARGETS)

@@ -22,6 +22,8 @@ from tests.hexhub.raw import wire
 from tests.support.packages import docs_archive, tarball
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 PATH = "/packages/acorn"
 REQUEST = b"GET /packages/acorn HTTP/1.1\r\nHost: hub\r\nUser-Agent: x\r\n\r\n"
 

@@ -12,6 +12,7 @@ from tests.hexhub.shared_hub import hub as hub, mara as mara
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("sent", [b"", b"G", b"GET /api HTTP/1.1\r\nhost: h\r\n", b"\x16\x03\x01"])
 async def test_incomplete_request_headers_time_out(
     hub: TestHub, sent: bytes, monkeypatch: pytest.MonkeyPatch

@@ -54,6 +54,7 @@ async def test_a_cached_download_fails_before_its_headers(hub, mara, monkeypatch
         assert_unavailable(hub, await hub.nobody.get(TARBALL), file_of(hub, body))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "path",
     [
@@ -72,6 +73,7 @@ async def test_an_archive_that_cannot_be_unpacked_is_unavailable(hub, mara, path
     assert (await hub.nobody.get(path, accept="text/html")).status == 200
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("size", "place"), [("small", ""), ("large", ""), ("small", "arriving"), ("large", "spool")]
 )

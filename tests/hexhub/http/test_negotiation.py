@@ -28,6 +28,7 @@ JSON_TYPE = "application/json; charset=utf-8"
 ERLANG_TYPE = "application/vnd.hex+erlang; charset=utf-8"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("accept", "content_type"),
     [

@@ -24,6 +24,8 @@ from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import docs_archive, tarball
 
+pytestmark = pytest.mark.extended
+
 LAST = b"GET /health/live HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n"
 NO_HTTP = re.compile(rb"HTTP/1\.0 400 .*", re.DOTALL)
 """The last answer to what is no HTTP: it quotes the bytes that had come by then."""

@@ -24,6 +24,7 @@ async def acorn(mara: Person) -> None:
     assert response.status == 201
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("acorn")
 @pytest.mark.parametrize(
     "path",
@@ -101,6 +102,7 @@ async def test_an_unknown_path_is_404_before_authentication(
     assert response.status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("acorn")
 @pytest.mark.parametrize(
     "path",

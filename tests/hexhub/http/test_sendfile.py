@@ -13,6 +13,8 @@ from hexhub.http import sendfile
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 PATH = "/tarballs/large-1.0.0.tar"
 
 

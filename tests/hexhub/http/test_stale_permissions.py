@@ -18,6 +18,8 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirror.sources.world import with_source
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 GUARDED = {
     "who is signed in",

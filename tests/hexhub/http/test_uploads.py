@@ -63,6 +63,7 @@ async def test_expect_continue_receives_100_before_the_upload(
         assert (await connection.read_response()).status == status
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("path", "who", "status"),
     [
@@ -226,6 +227,7 @@ async def test_a_tarball_above_16_mib_is_refused(mara: Person) -> None:
     assert (response.status, response.errors) == (422, {"tar": TOO_BIG})
 
 
+@pytest.mark.extended
 async def test_the_package_size_limit_is_configurable(tmp_path: Path) -> None:
     """For packages and their documentation, in both directions."""
     async with hubs.running(tmp_path, hexhub_package_size="17M") as hub:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from hexhub.limits import failed_attempts
 from hexhub.limits.failed_attempts import SIGN_IN, FailedAttempts, Limit
 
@@ -44,6 +46,7 @@ def test_addresses_in_one_ipv6_prefix_share_a_limit() -> None:
     assert not counted.is_exhausted(THREE, "2001:db8:0:1::1", NOW)
 
 
+@pytest.mark.extended
 def test_the_number_of_tracked_clients_is_bounded() -> None:
     counted = FailedAttempts()
     for number in range(failed_attempts.GUESSERS_MAX + 100):

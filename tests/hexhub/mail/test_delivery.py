@@ -18,6 +18,7 @@ from tests.hexhub.mail import servers
 from tests.hexhub.mail.outbox import queue, waiting
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "secured"),
     [
@@ -63,6 +64,7 @@ async def test_required_tls_refuses_a_plaintext_smtp_server(
 UNVERIFIED = "554 Message rejected: Email address is not verified."
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("recipient", "message", "given_up"),
     [

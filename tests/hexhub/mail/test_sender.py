@@ -21,6 +21,8 @@ from tests.hexhub.mail.outbox import queue, waiting
 from tests.hexhub.mail.servers import Mailbox, mail_server
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def mailbox() -> AsyncIterator[Mailbox]:

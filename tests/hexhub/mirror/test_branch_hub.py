@@ -28,6 +28,8 @@ from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY
 
+pytestmark = pytest.mark.extended
+
 OAK = {"package": {"ecosystem": "Hex", "purl": "pkg:hex/oak"}}
 
 

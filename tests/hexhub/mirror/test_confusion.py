@@ -16,6 +16,8 @@ from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.repositories.merged_registry import read
 
+pytestmark = pytest.mark.extended
+
 
 async def _allow(pair: Pair, repository: str, name: str, wins: str = "own") -> None:
     hub = pair.hub.hub

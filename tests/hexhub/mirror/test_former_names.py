@@ -56,6 +56,7 @@ def conflicts(pair):
         return upstream_names.list_conflicts(view)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["remove", "revert"])
 @pytest.mark.parametrize("repository", ["hexpm", "acme"])
 async def test_deleted_name_is_withheld_until_it_is_allowed(pair, how, repository):
@@ -74,6 +75,7 @@ async def test_deleted_name_is_withheld_until_it_is_allowed(pair, how, repositor
     assert not await is_served(pair, "vault")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["remove", "revert"])
 @pytest.mark.parametrize("wins", ["own", "upstream"])
 async def test_deleting_an_allowed_fork_serves_the_upstream_package(pair, how, wins):

@@ -179,6 +179,7 @@ async def test_a_client_disconnect_does_not_cancel_a_shared_fetch(pair: Pair) ->
     assert pair.between.requests[TARBALL] == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("path", "fault"),
     [
@@ -208,6 +209,7 @@ async def test_a_bad_upstream_response_is_not_cached_and_replaces_nothing(
     assert stale.headers["X-Cache"] == "STALE"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["html", "wrong", "truncate", "reset", "500"])
 async def test_a_tarball_with_a_wrong_checksum_is_never_served(pair: Pair, fault: str) -> None:
     body = await pair.publish("pine", "1.0.0")

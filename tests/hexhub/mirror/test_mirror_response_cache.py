@@ -46,18 +46,21 @@ async def test_cached_mirror_responses_are_identical_and_count_as_hits(cached: P
     assert mirror.cache.answers["hit"] >= before + len(PATHS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", PATHS[1:])
 async def test_a_new_rule_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await rule(cached, "deny", "pine")
     assert (await cached.get(path)).status == 403
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", PATHS)
 async def test_a_name_reservation_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await reserve(cached, "pin*")
     assert (await cached.get(path)).status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", PATHS)
 async def test_a_private_namesake_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await cached.hub.organization("acme", cached.mara)

@@ -13,6 +13,8 @@ from hexhub.mirror.operations import cache_export
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import docs, package
 
+pytestmark = pytest.mark.extended
+
 BUILD = b"an archive of hex"
 LIST = f"2.1.1,{hashlib.sha512(BUILD).hexdigest()},1.14.0\n".encode()
 NEW_LIST = f"2.2.0,{hashlib.sha512(BUILD).hexdigest()},1.18.0,27\n".encode()

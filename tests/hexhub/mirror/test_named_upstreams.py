@@ -22,6 +22,8 @@ from tests.hexhub.packages import Requirement, package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, with_vendor
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 BASES = ("/upstreams/oban", "/repos/oban", "/repo/repos/oban")
 CURL = {"User-Agent": "curl/8.0"}
 HEX_CLIENT = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"

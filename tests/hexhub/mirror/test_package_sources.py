@@ -23,6 +23,8 @@ from tests.hexhub.sites.api.approvers import admin, approver, require_approvals
 from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.locks import mix_lock
 
+pytestmark = pytest.mark.extended
+
 MANUAL = Path(__file__).parents[3] / "docs/reference/mirror.md"
 VERSIONS = {"upstream": "1.0.0", "hosted": "9.0.0"}
 

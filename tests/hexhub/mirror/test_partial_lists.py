@@ -66,6 +66,7 @@ async def test_a_branch_user_cannot_take_a_name_during_a_pause(world):
         assert await offered(world.branch, "elm") == [expected]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("cause", ["paused", "stale", "missing"])
 async def test_the_mark_survives_a_revalidation_a_restart_and_a_chain(world, cause):
     if cause == "paused":
@@ -101,6 +102,7 @@ async def test_every_member_sees_the_mark(world):
         assert await mirror(node).names.check_collision("elm") == "unchecked"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("removed", [[], ["1.1.0"], BOTH], ids=len)
 async def test_only_the_end_of_a_pause_shows_a_removal(world, removed):
     leaf = await world.start_branch(world.branch, "leaf")
@@ -138,6 +140,7 @@ async def test_an_imported_partial_list_removes_nothing(world):
     assert not any(mirror(target).facts.get(name).removals for name in NAMES)
 
 
+@pytest.mark.extended
 async def test_the_date_of_a_fork_never_decreases(world):
     central, dates = world.central, []
     mara = await central.hub.user("mara")
@@ -191,6 +194,7 @@ async def test_the_list_of_a_hub_with_a_later_change_is_no_rollback(world):
     assert lists.package("ash").versions == {"1.0.0", "2.0.0"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rejecting", ["central", "branch"])
 @pytest.mark.parametrize("versions", [["1.0.0"], BOTH], ids="+".join)
 @pytest.mark.parametrize("fact", ["advisory", "retirement", "removal"])

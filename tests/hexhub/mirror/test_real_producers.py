@@ -11,6 +11,8 @@ from tests.hexhub.mirror.release_checks import gate, open_world, poll, releases
 from tests.support.hex_upstream import LISTS
 from tests.support.source_registry import PEM
 
+pytestmark = pytest.mark.extended
+
 PINE = "/packages/pine"
 
 

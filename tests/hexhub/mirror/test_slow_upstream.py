@@ -16,6 +16,8 @@ from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 NAMES = [f"p{number}" for number in range(6)]
 
 

@@ -34,6 +34,8 @@ from tests.hexhub.storage.maintenance import (
 from tests.support.clock import ManualClock
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 TARBALL = "tarballs/pine-1.0.0.tar"
 PATHS = ["names", "packages/pine", TARBALL, "versions"]
 PUBLIC_BODY, VENDOR_BODY = package("pine", "1.0.0", "public"), package("pine", "1.0.0", "vendor")

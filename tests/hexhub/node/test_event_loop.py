@@ -63,6 +63,7 @@ def download_slowly(folder, response):
         return uvloop.run(download(port, certificate), loop_factory=EventLoop)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("framing", FRAMINGS)
 def test_an_http_response_is_complete(tmp_path, framing):
     body = download_slowly(tmp_path, FRAMINGS[framing])

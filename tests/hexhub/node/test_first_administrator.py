@@ -16,6 +16,7 @@ SETTINGS = {
 }
 
 
+@pytest.mark.extended
 async def test_a_node_starts_after_its_last_administrator_is_deprovisioned(tmp_path):
     async with hubs.running(tmp_path, **SETTINGS) as hub:
         await hub.hub.store.transact(suspension.add, hubs.OPERATOR, "mara", SCIM, hub.hub.now())

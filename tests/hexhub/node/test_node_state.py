@@ -27,6 +27,8 @@ from tests.hexhub.storage.ownership_checks import SECRET, assert_collects, back_
 from tests.support import hex_upstream
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.extended
+
 STATES = {"peer": "unjoined", "original": "copy", "successor": "superseded"}
 OUTGOING = {
     "email",

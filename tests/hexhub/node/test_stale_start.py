@@ -71,6 +71,7 @@ async def test_a_stale_snapshot_waits_for_a_takeover(start):
         assert await metric(hub, "hexhub_node_started_stale") == 0
 
 
+@pytest.mark.extended
 async def test_a_clone_does_not_silence_a_running_hub_or_its_next_start(start):
     async with start("production") as production:
         await check_locations(production.hub)

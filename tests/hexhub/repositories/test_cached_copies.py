@@ -10,6 +10,8 @@ from tests.hexhub.cli.name_scene import scene as scene
 from tests.hexhub.hubs import AGENT
 from tests.support.advisories import record
 
+pytestmark = pytest.mark.extended
+
 REBAR3 = "hex_core/0.19.0 (rebar3/3.28.0) (httpc)"
 
 

@@ -18,6 +18,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.registry import names, registry_package, versions
 from tests.hexhub.repositories.organization_rules import rule
 
+pytestmark = pytest.mark.extended
+
 BASES = ["", "/repo"]
 
 

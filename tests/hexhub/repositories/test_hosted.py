@@ -20,6 +20,8 @@ from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.registry import SIZE_MAX, names, registry_package, versions
 
+pytestmark = pytest.mark.extended
+
 MANY = 3000
 """Enough packages that `names` is built on a thread."""
 

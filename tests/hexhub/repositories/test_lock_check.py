@@ -12,6 +12,8 @@ from tests.hexhub.mirrors import Pair
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 
 async def findings_by_package(pair: Pair, lock: bytes) -> dict[str, list[str]]:
     """`kind id` of each finding, by package."""

@@ -14,6 +14,8 @@ from tests.support.advisories import record
 from tests.support.locks import mix_lock
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 REASON = "CVE-1: leaks <tokens> # see wiki"
 AUTOMATIC = ("cooldown 7d", "advisory high")
 

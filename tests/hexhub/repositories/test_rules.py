@@ -19,6 +19,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.repositories.merged_registry import read
 from tests.hexhub.repositories.mirror_rules import rule
 
+pytestmark = pytest.mark.extended
+
 FACES = ["", "/repo"]
 
 

@@ -57,6 +57,7 @@ async def fill(hub: TestHub, mara: Person) -> TestHub:
     return hub
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "found"),
     [
@@ -129,6 +130,7 @@ async def test_documentation_is_found_by_its_text_until_it_is_deleted(
     assert not await find_hits(populated_hub, "valid")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "data",
     [
@@ -149,6 +151,7 @@ async def test_invalid_search_data_in_a_docs_archive_is_ignored(
     assert await find_hits(populated_hub, "fine")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "text", ['"', "a OR b", "NEAR(a b)", "*", "title:x", "(((", "x" * 5000, "\0"]
 )

@@ -10,6 +10,7 @@ from tests.hexhub.search.searching import call_tool, publish_docs, releases_in, 
 from tests.support.locks import mix_lock
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_list", [True, False])
 async def test_publishing_a_private_package_changes_no_result_of_an_outsider(pair, has_list):
     hub = pair.hub

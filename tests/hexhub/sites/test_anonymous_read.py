@@ -181,6 +181,7 @@ async def test_anonymous_requests_change_no_data(closed_hub: TestHub, mode: str)
     assert (closed_hub.hub.store.applied, closed_hub.traces()) == before
 
 
+@pytest.mark.extended
 async def test_a_closed_hub_returns_401_from_the_api_and_404_from_the_repository(
     closed_hub: TestHub, mode: str
 ) -> None:
@@ -222,6 +223,7 @@ async def test_a_closed_hub_returns_401_from_the_api_and_404_from_the_repository
         assert (await nobody.get(path)).status == 200
 
 
+@pytest.mark.extended
 async def test_authenticated_reads_work_in_every_mode(closed_hub: TestHub, mode: str) -> None:
     mara = await closed_hub.key("mara", "api")
     reader = await closed_hub.key("mara", "repositories")
@@ -236,6 +238,7 @@ async def test_authenticated_reads_work_in_every_mode(closed_hub: TestHub, mode:
         assert (await invalid.get(f"/packages/{PUBLIC_PACKAGE}")).status == expected
 
 
+@pytest.mark.extended
 async def test_an_authenticated_response_is_never_reused_for_anonymous_callers(
     closed_hub: TestHub, mode: str
 ) -> None:

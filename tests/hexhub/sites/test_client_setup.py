@@ -83,6 +83,7 @@ async def test_only_a_setup_key_can_revoke_itself(hub, mara):
         assert (await Person(hub, "mara", secret).get("/setup/profile")).status == status
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("owner", "permission", "organizations", "reads_api"),
     [
@@ -100,6 +101,7 @@ async def test_the_profile_lists_only_what_the_key_can_fetch(
     assert (profile["organizations"], profile["reads_api"]) == (organizations, reads_api)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("permission", "is_read_only"),
     [("repositories", True), ("api:read", True), ("api", False), ("releases", False)],

@@ -74,6 +74,7 @@ async def test_discard_must_name_the_local_node(admin: Person) -> None:
     assert set(response.errors) == {"discard"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("target", [None, 7, "", "b", "b@h:0"])
 async def test_an_invalid_join_target_is_422(admin: Person, target: object) -> None:
     response = await admin.post("/api/cluster/join", {"target": target, "discard": "hex_hub1"})

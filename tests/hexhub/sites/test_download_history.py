@@ -124,6 +124,7 @@ async def test_every_route_records_a_download_and_other_requests_do_not(hub, mar
     assert await history(hub, "owner", "version") == [f"user:mara 1.{n}.0" for n in range(6)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("anonymous_read", ["true", "mirror", "false"])
 async def test_cache_hits_are_attributed_to_their_sender(tmp_path, upstream_keys, anonymous_read):
     settings = {"use_cache": True, "anonymous_read": anonymous_read}

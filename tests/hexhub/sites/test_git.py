@@ -77,6 +77,7 @@ def in_use(hub):
         return set(filter(usage.includes, (r.version for r in view.scan(Release, "acme", "core"))))
 
 
+@pytest.mark.extended
 async def test_git_clones_and_fetches_again(hub, mara, git, tmp_path):
     for number in range(25):  # enough for gzip, and for several rounds of negotiation
         await publish(mara, package("core", f"2.0.0-RC{number}.lock"))
@@ -144,6 +145,7 @@ async def test_a_moved_package_keeps_its_commits_and_follows_anonymous_read(hub,
         assert [(await each.get(public)).status for each in (hub.nobody, mara)] == [401, 200]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("change", ["blocked", "removed", "overwritten"])
 async def test_a_withdrawn_commit_is_not_served_from_the_cache(hub, mara, change):
     assert b"PACK" in (await mara.post(UPLOAD, data=want(commit(NEW)))).body
@@ -222,6 +224,7 @@ async def test_a_tarball_on_unreachable_members_does_not_shorten_the_refs(hub, m
     assert (await mara.get(REFS)).status == 503
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("cached_id", [False, True])
 @pytest.mark.parametrize(("lost", "intact"), [(OLD, NEW), (NEW, OLD)], ids=["older", "latest"])
 async def test_a_lost_tarball_affects_only_its_release(

@@ -64,6 +64,7 @@ async def fetches(client, name):
     return (await client.get(f"/repos/acme/tarballs/{name}-1.0.0.tar")).status == 200
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("scope", [None, "repository:acme", "repositories"])
 @pytest.mark.parametrize("owner", ["mara", "acme"])
 async def test_another_package_looks_missing_even_if_it_is_cached(boss, owner, scope):
@@ -78,6 +79,7 @@ async def test_another_package_looks_missing_even_if_it_is_cached(boss, owner, s
     assert (await client.get("/api/auth?domain=repository&resource=acme")).status in (200, 204)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("page", ["index.html", "index.md", "guide.md"])
 async def test_a_link_in_the_docs_does_not_reveal_another_package(boss, page):
     url = "https://hexdocs.pm/core_x/A.html"
@@ -92,6 +94,7 @@ async def test_a_link_in_the_docs_does_not_reveal_another_package(boss, page):
         assert (url if client in (narrow, token) else "/repos/acme/docs/core_x/A.html") in text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("wider", ["api:read", "repository:acme", "docs:acme", "mcp", "releases"])
 async def test_named_packages_exclude_every_other_permission(boss, wider):
     assert (await create(boss, "fetch:acme/core", wider)).status == 422

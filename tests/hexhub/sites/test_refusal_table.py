@@ -18,6 +18,8 @@ from tests.hexhub.packages import package
 from tests.support import hex_upstream
 from tests.support.source_registry import KEY
 
+pytestmark = pytest.mark.extended
+
 MIX = "hex_core/0.19.0 hex/2.6.0"
 REBAR3 = "hex_core/0.12.0 (rebar3/3.28.0) (httpc)"
 GLEAM = "Gleam v1.14.0"

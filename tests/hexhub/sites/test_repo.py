@@ -69,6 +69,7 @@ FILES = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", FILES)
 async def test_the_public_repository_is_identical_under_every_url_prefix(
     hub: TestHub, file: str
@@ -100,6 +101,7 @@ async def test_a_private_registry_is_named_after_its_organization(
     assert (await versions(hub, repository="forest", reader=mara, base=base))["oak"].versions
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("base", PRIVATE)
 @pytest.mark.parametrize(
     ("who", "may"),
@@ -144,6 +146,7 @@ def _shown(response: Any) -> tuple[int, bytes, dict[str, str]]:
     return response.status, response.body, headers
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("who", ["otto", "api_only", "wrong", "nobody", "revoked"])
 async def test_private_and_missing_files_have_identical_responses(
     callers: dict[str, Person], who: str
@@ -528,6 +531,7 @@ async def test_the_accept_header_selects_the_registry_or_api_at_the_root(
             assert response.value["name"] == path.rpartition("/")[2]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("accept", [None, "application/json", "application/vnd.hex+erlang"])
 @pytest.mark.parametrize(
     "path",

@@ -12,6 +12,8 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage.object_io import put
 
+pytestmark = pytest.mark.extended
+
 SOURCE = Path(hexhub.__file__).parent
 
 

@@ -71,6 +71,7 @@ async def test_a_stored_object_is_read_back_whole_and_by_range(
     assert storage.damaged == 0
 
 
+@pytest.mark.extended
 async def test_a_multipart_object_round_trips(storage: Storage, spool: Spool) -> None:
     body = hashlib.sha256(b"seed").digest() * (PART // 32 * 2 + 1000)
     checksum = await put(storage, spool, body)

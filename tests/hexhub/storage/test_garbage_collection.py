@@ -109,6 +109,7 @@ async def test_implausible_sweep_halts_until_an_operator_runs_it(tmp_path, publi
         assert await metric(node.hub, "hexhub_storage_gc_halted") == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("repository", "others", "has_current", "halts"),
     [

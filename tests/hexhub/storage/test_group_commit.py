@@ -233,6 +233,7 @@ def _write(path: Path, content: bytes) -> None:
     path.write_bytes(content)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(4))
 async def test_power_loss_never_loses_an_acknowledged_object(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int

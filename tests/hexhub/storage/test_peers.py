@@ -18,6 +18,8 @@ from hexhub.storage.local import Damaged
 from tests.hexhub.storage.object_io import inaccessible
 from tests.hexhub.storage.peer_nodes import storage_nodes
 
+pytestmark = pytest.mark.extended
+
 CONTENT = b"one object " * 200_000
 """More than one piece."""
 NAME = hashlib.sha256(CONTENT).digest()

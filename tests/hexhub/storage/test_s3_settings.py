@@ -72,6 +72,7 @@ async def test_temporary_credentials_are_sent_whole(s3_server: str) -> None:
     assert parse_qs(urlsplit(signed or "").query)["X-Amz-Security-Token"] == ["token-1"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("environ", "address"),
     [

@@ -222,6 +222,7 @@ def scenario(hub, monkeypatch):
     return Scenario(hub, monkeypatch)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("change", "credential"), STOPS)
 async def test_work_stops_only_when_its_access_is_lost(scenario, change, credential):
     kinds = ALL | ALWAYS_FINISHES
@@ -269,6 +270,7 @@ async def test_an_operation_without_a_credential_depends_only_on_its_user(
     assert await scenario.retire_all(rewrite_and_change) == finishes
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("change", "finishes"), [("sign_out", True), ("suspend", False)])
 @pytest.mark.parametrize("work", ["upload", "job"])
 async def test_work_started_with_a_password_depends_on_its_user(scenario, work, change, finishes):

@@ -72,6 +72,7 @@ async def test_an_outage_retains_the_buffer_and_reports_its_overflow(hub, monkey
     assert found.limits[0].endswith("was full: 7.")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("local_days", "other_days", "rows_max", "remaining", "dropped"),
     [(90, 90, 2000, 605, 0), (0, 90, 2000, 605, 0), (90, 0, 5, 5, 600), (0, 0, 2000, 0, 0)],

@@ -77,6 +77,7 @@ async def test_key_that_added_a_publisher_is_retained_with_it(hub, mara, ci):
     assert stored_key(hub, mara) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "operation",
     [

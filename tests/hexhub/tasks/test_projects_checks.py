@@ -22,6 +22,8 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 PATH = "/api/orgs/acme/projects/{}/lock"
 DAY = timedelta(days=1, minutes=1)
 

@@ -144,6 +144,7 @@ def lock_file(version):
     return f'%{{"core": {entry}}}'.encode()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "change", ["dependent", "exemption", "lock", "policy", "rule", "retire", "revert"]
 )
@@ -176,6 +177,7 @@ async def test_a_change_between_batches_protects_a_previewed_release(
     assert "1.0.0" in acme.versions("core")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("builds", "dependencies"), [(300, 80), pytest.param(20_000, 6, marks=pytest.mark.release)]
 )

@@ -105,6 +105,7 @@ async def test_users_are_rechecked_hourly_with_an_encrypted_refresh_token(hub, a
     assert only(hub, Identity).lapsed_at is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("takes_over", [True, False])
 async def test_a_restored_hub_postpones_the_use_of_its_originals_tokens(tmp_path, acme, takes_over):
     secret, file = {"SECRET_KEY_BASE": "x" * 32}, str(tmp_path / "hub.tar.gz")
@@ -157,6 +158,7 @@ async def test_signing_in_during_the_grace_period_prevents_suspension(hub, acme,
     assert await works(mara)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["away", "token_endpoint_fails", "secret"])
 async def test_an_outage_or_a_rejected_client_suspends_no_one(hub, acme, mara, fault):
     await add_user(hub, acme, "lena")
@@ -222,6 +224,7 @@ async def test_one_malformed_response_does_not_block_other_rechecks(hub, acme, m
             assert [row.lapsed_at for row in view.scan(Identity)] == [None, None]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "response",
     [(500, {}), (400, {"error": "invalid_request"}), (200, {"access_token": "seen"})],

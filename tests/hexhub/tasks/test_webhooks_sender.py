@@ -22,6 +22,8 @@ from tests.support.packages import tarball
 from tests.support.polling import eventually
 from tests.support.receiver import Receiver, receiver
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def inbox() -> AsyncIterator[Receiver]:

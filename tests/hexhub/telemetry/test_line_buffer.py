@@ -61,6 +61,7 @@ def run_and_read_log(end: str, wait: str = "pass") -> tuple[int, list[dict[str, 
     return done.returncode, [json.loads(line) for line in done.stderr.splitlines()]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("end", "status", "last"),
     [

@@ -104,6 +104,7 @@ def isolated(mock, tmp_path, monkeypatch):
     assert not Path("home").exists()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", REMOTE)
 def test_remote_command_uses_the_hub_and_reports_its_refusal(isolated, path):
     output = isolated.run(*path.split(), *arguments_for(path, isolated.url))
@@ -123,6 +124,7 @@ def test_local_command_refuses_a_hub(isolated, path):
         assert f"`hexhub {path}` {targets.LOCAL_ONLY[path]}" in output.err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", sorted(targets.STANDALONE))
 def test_standalone_command_ignores_the_hub(isolated, path):
     words = [*path.split(), *arguments_for(path, isolated.url)]

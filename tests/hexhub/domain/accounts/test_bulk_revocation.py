@@ -31,6 +31,8 @@ from tests.hexhub.grants import MIX, authorize_device, bearer, exchange, refresh
 from tests.hexhub.hubs import Person
 from tests.hexhub.orphans import orphans
 
+pytestmark = pytest.mark.extended
+
 OWNER, NAMES = "user:bot", "/repos/acme/names"
 COPIES = 300
 """More than one batch."""

@@ -25,6 +25,8 @@ from hexhub.tasks import expired_rows
 from tests.hexhub.grants import approve, authorize_device, bearer, device, poll, refresh
 from tests.hexhub.hubs import Person, TestHub
 
+pytestmark = pytest.mark.extended
+
 
 async def _leave(hub: TestHub, name: str, organization: str) -> None:
     await hub.hub.store.transact(

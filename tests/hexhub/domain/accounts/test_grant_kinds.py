@@ -115,6 +115,7 @@ async def test_all_reports_list_the_same_grants(scim):
     assert "https://hub/admin/users" in text
 
 
+@pytest.mark.extended
 async def test_the_scim_token_cannot_reactivate_its_creator(scim):
     hub, mara = scim.hub, await scim.hub.user("mara", admin=True, permissions=("admin",))
     user = await scim.add("olaf", "1")
@@ -156,6 +157,7 @@ async def demote_and_promote(hub):
         await operate(hub, users.set_admin, "olaf", admin)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "change",
     [

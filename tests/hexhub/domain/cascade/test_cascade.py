@@ -64,6 +64,7 @@ async def fill(hub, mara, repository):
     await hub.hub.store.transact(publishing_rules.set_trusted_only, repository, "core", True, now)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("reverted_by", ["this release", "0.1.0"])
 async def test_new_owner_of_a_public_name_inherits_nothing(hub, mara, reverted_by):
     await fill(hub, mara, "hexpm")
@@ -98,6 +99,7 @@ async def test_private_protections_outlive_the_last_release(hub, mara):
     assert (await mara.publish(package("core", "1.0.0", "x"), repository="acme")).status == 201
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("version", "table"), [("0.9.0", s.ExpiredRelease), ("1.1.0", s.StagedRelease)]
 )

@@ -143,6 +143,7 @@ async def ratings(hub, *steps):
         return [rows[0].cvss_rating if rows else "-" for rows in found]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("case", CASES)
 async def test_sources_combine_and_a_repeat_writes_nothing(hub, case):
     steps, *expected = CASES[case]

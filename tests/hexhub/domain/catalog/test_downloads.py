@@ -54,6 +54,7 @@ def assert_counts_match_daily_rows(view, key, today):
     assert summary.recent == list(expected.values())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 async def test_totals_agree_with_daily_rows_after_any_change(hub, store, seed, monkeypatch):
     monkeypatch.setattr(downloads, "UPDATE_ROWS_MAX", 7)

@@ -119,6 +119,7 @@ async def test_a_quota_counts_existing_releases_and_its_changes_are_audited(
         await hub.hub.store.transact(quotas.remove, OPERATOR, "hexpm", hub.hub.now())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("size", "packages", "field"),
     [(-1, None, "bytes"), ("1", None, "bytes"), (None, True, "packages"), (None, None, "bytes")],

@@ -32,6 +32,7 @@ def literals() -> set[str]:
     return {each for each in found if not each.endswith((".", ".html", ".txt", ".css", ".js"))}
 
 
+@pytest.mark.extended
 def test_every_event_kind_in_the_source_is_declared() -> None:
     assert literals() - events.KINDS.keys() == set()
 
@@ -40,6 +41,7 @@ def test_the_documented_examples_cover_exactly_the_event_kinds() -> None:
     assert examples().keys() == events.KINDS.keys()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", events.KINDS)
 def test_each_event_summary_matches_its_documented_example(kind: str) -> None:
     sentence, data = examples()[kind]
@@ -286,6 +288,7 @@ def _calls(function: ast.FunctionDef | ast.ClassDef, module: str) -> Function:
     return called, writes
 
 
+@pytest.mark.extended
 def test_every_table_change_writes_an_audit_record() -> None:
     known = functions()
 

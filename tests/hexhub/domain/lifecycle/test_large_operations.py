@@ -31,6 +31,8 @@ from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import docs, package
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 VERSIONS = {f"1.0.{number}" for number in range(12)}
 DAYS = [str(date(2020, 1, 1) + timedelta(days=number)) for number in range(4)]
 DOWNLOADS = len(VERSIONS) * len(DAYS)

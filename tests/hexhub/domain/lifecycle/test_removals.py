@@ -186,6 +186,7 @@ async def test_a_package_with_only_an_expired_release_can_be_removed(hub, mara):
         assert [row.objects for row in view.scan(Removed)] == [(checksum,)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("own", "other", "is_needed"),
     [

@@ -66,6 +66,7 @@ async def test_search_database_files_lose_the_removed_text(hub, mara, tmp_path):
     assert not is_on_disk()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("publisher", "recipient"), [("olaf", "olaf"), ("a key", "mara")])
 @pytest.mark.parametrize("whole", [False, True])
 async def test_removal_of_a_private_package_is_emailed(hub, publisher, recipient, whole):

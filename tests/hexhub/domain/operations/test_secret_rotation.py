@@ -21,6 +21,8 @@ from tests.hexhub.hubs import TestHub
 from tests.hexhub.tasks.webhook_delivery import SECRET, added
 from tests.support.receiver import Receiver
 
+pytestmark = pytest.mark.extended
+
 
 async def test_rotation_reencrypts_webhook_urls_and_secrets(hub: TestHub) -> None:
     await hub.organization("acme", await hub.user("mara"))

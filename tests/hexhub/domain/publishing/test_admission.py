@@ -26,6 +26,8 @@ from tests.hexhub.domain.cascade.table_rows import expire, operate, put, rows
 from tests.hexhub.packages import Requirement, docs, package
 from tests.hexhub.sites.api.approvers import PASSWORD, admin, approver, require_approvals
 
+pytestmark = pytest.mark.extended
+
 PUBLISHED = "/api/repos/acme/packages/core/releases/1.0.0"
 STAGED = "/api/repos/acme/packages/core/releases/1.1.0"
 REVIEW = "/staged/acme/core/1.1.0"

@@ -16,7 +16,7 @@ from tests.hexhub.sites.api.ci_jobs import Job, operate
 from tests.support.issuer import issuing
 
 PASSWORD = "correct horse battery"
-pytestmark = private_and_public
+pytestmark = [pytest.mark.extended, private_and_public]
 
 
 @pytest.fixture

@@ -74,6 +74,7 @@ def test_license_rules_evaluate_the_meaning_of_an_expression(
     assert verdict(licenses, *map(rule, values)).refused is refused
 
 
+@pytest.mark.extended
 def test_no_surrounding_text_hides_a_denied_license():
     rng, rules = random.Random(1), [rule("deny AGPL-*")]
     noise = [*"()()/,;+-.\n\0\ud800é²", " or ", " AND ", " with ", " see ", " later ", "v3", "://"]

@@ -208,6 +208,7 @@ async def test_a_role_written_by_an_older_node_counts_as_manual(acme):
         assert not group_roles.would_change(view, "nils", ["developers"], OIDC)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("group", "organization", "role", "field"),
     [

@@ -15,6 +15,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.advisories import cvss_score, osv
 from tests.hexhub.formats.advisories.osv_records import HIGH, advisory
 
+pytestmark = pytest.mark.extended
+
 V4 = "CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N"
 
 

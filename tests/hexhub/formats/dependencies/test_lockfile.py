@@ -12,6 +12,8 @@ from hexhub.formats.dependencies import lockfile
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from tests.hexhub.formats.dependencies.lock_mutations import GLEAM, MIX, REBAR, A, B, mutations
 
+pytestmark = pytest.mark.extended
+
 
 def test_a_mix_lock_is_parsed() -> None:
     lock = lockfile.parse("mix.lock", MIX)

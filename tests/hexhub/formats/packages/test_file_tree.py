@@ -27,6 +27,8 @@ from tests.hexhub.formats.archives import (
     symlink,
 )
 
+pytestmark = pytest.mark.extended
+
 LONG = "/".join(["directory"] * 30) + "/ä.txt"
 
 

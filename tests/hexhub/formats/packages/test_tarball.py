@@ -38,6 +38,8 @@ from tests.hexhub.formats.archives import (
 )
 from tests.hexhub.formats.golden import GOLDEN, load, read as golden, value
 
+pytestmark = pytest.mark.extended
+
 GOOD = load("good.json")
 BAD = load("bad.json")
 LENIENT = load("lenient.json")

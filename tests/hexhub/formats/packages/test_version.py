@@ -12,6 +12,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.packages.version import TEXT_MAX, Requirement, Version, latest, latest_stable
 from tests.hexhub.formats.golden import load
 
+pytestmark = pytest.mark.extended
+
 VERSIONS = load("versions/versions.json")
 
 identifiers = st.from_regex(r"[0-9A-Za-z-]{1,6}", fullmatch=True)

@@ -43,6 +43,8 @@ from hexhub.formats.repository.registry import (
 from tests.hexhub.formats import registry_golden as golden
 from tests.hexhub.formats.golden import load, read
 
+pytestmark = pytest.mark.extended
+
 T = TypeVar("T")
 
 KEY = load_private_key(read("registry/private_key.pem"))

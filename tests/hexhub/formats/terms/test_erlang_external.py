@@ -156,6 +156,7 @@ def test_the_number_of_terms_is_limited() -> None:
             decode(data)
 
 
+@pytest.mark.extended
 def test_a_hostile_message_takes_little_memory() -> None:
     data = b"\x83l" + struct.pack(">I", 7_900_000) + b"j" * 7_900_001
     tracemalloc.start()

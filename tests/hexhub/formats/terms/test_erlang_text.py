@@ -47,6 +47,7 @@ def text(value: bytes) -> bytes:
     return b'{<<"k">>,' + value + b"}.\n"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["id"])
 def test_metadata_parses_like_hex_core(case: dict[str, Any]) -> None:
     config = base64.b64decode(case["config_base64"])
@@ -290,6 +291,7 @@ def test_metadata_round_trips_through_text(metadata: dict[str, object]) -> None:
         assert repr(parse_config(config.encode())) == repr(metadata)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("suffix", ["", "/utf8", "/utf16", "/binary"])
 @pytest.mark.parametrize("depth", [0, DEPTH_MAX - 2, DEPTH_MAX - 1, DEPTH_MAX])
 def test_ascii_fast_path_matches_the_general_parser(suffix, depth):

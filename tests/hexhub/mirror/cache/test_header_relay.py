@@ -9,6 +9,8 @@ from tests.hexhub.mirror.signing_checks import PINE, add_upstream, get
 from tests.support import chained_upstream
 from tests.support.chained_upstream import HEADER, KEY_LISTS, Phase
 
+pytestmark = pytest.mark.extended
+
 SIGNING = "/keys/signing"
 
 

@@ -59,6 +59,7 @@ async def test_members_share_each_revalidation(world):
     assert await in_turn(check, seconds=6) == {1}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("damaged", [False, True])
 async def test_a_restart_repeats_no_revalidation(world, damaged):
     node = await world.start("hub")

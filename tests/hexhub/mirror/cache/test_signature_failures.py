@@ -92,6 +92,7 @@ async def test_the_first_check_of_an_idle_hub_is_incomplete(world, node, valid):
     assert await check(node) == {"incomplete"}
 
 
+@pytest.mark.extended
 async def test_a_failure_outlasts_a_restart_and_an_outage_until_a_valid_file(world, node):
     await world.advance(minutes=6)
     await check(node)
@@ -117,6 +118,7 @@ async def test_a_repeated_failure_writes_nothing_and_the_setting_ends_it_immedia
     assert await check(node) == {"advisory"}
 
 
+@pytest.mark.extended
 async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
     early = await world.start_branch(node, "early")
     assert await check(early) == {"passed"}
@@ -134,6 +136,7 @@ async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
     assert [await check(branch) for branch in branches] == [{"passed"}] * 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", [PINE, f"/repo{PINE}"])
 async def test_a_caching_proxy_receives_a_full_response_when_a_failure_starts_and_ends(
     world, node, path
@@ -146,6 +149,7 @@ async def test_a_caching_proxy_receives_a_full_response_when_a_failure_starts_an
         assert (response.status, FAILURE_HEADER in response.headers) == expected
 
 
+@pytest.mark.extended
 async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world, node):
     await node.hub.user("root", admin=True, password="a long password")
     browser = Browser(node.hub)

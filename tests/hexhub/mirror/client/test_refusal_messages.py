@@ -71,6 +71,7 @@ async def test_the_public_upstream_is_quoted_in_the_log_and_in_doctor(tmp_path, 
     assert any(f'(status {status}, "{REASON}")' in each.message for each in findings)
 
 
+@pytest.mark.extended
 @refusals
 async def test_a_named_upstream_is_quoted_in_doctor_only(tmp_path, upstream_keys, status):
     async with with_vendor(tmp_path, upstream_keys[0]) as world:

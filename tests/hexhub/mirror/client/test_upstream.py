@@ -264,6 +264,7 @@ async def test_an_upstream_401_names_the_auth_key_setting(
             await upstream.fetch("repo", "names", _bytes, size_max=100)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("headers", [{}, {"Retry-After": "120"}], ids=["plain", "retry-after"])
 @pytest.mark.parametrize(
     ("status", "prefix", "state"),

@@ -47,6 +47,7 @@ def loader(registry):
     return load
 
 
+@pytest.mark.extended
 async def test_solver_finds_the_highest_solvable_version():
     unsolvable = 0
     for seed in range(100):

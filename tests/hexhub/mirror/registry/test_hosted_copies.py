@@ -39,6 +39,7 @@ async def import_during_an_outage(world, *bodies):
     return user
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("bodies", "listed", "outcome"),
     [

@@ -18,6 +18,8 @@ from tests.hexhub.mirror.reservations import reserve_name as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 PINE = "/packages/pine"
 PATHS = [PINE, "/repo/packages/pine"]
 

@@ -119,6 +119,7 @@ async def test_a_package_with_many_flagged_releases_is_stored_in_bounded_transac
     assert [each.flags for each in mirror.facts.get("pine").facts.values()] == [()] * 20
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ending", ["later export", "eviction"])
 async def test_a_withdrawal_crosses_the_air_gap(world, ending):
     inside = await world.start("inside", offline="true")
@@ -168,6 +169,7 @@ async def test_a_replaced_tarball_is_evaluated_by_its_new_license(world):
     assert (await world.user.get("/tarballs/pine-1.1.0.tar")).status == 403
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "record",
     [
@@ -189,6 +191,7 @@ async def test_an_invalid_imported_record_is_rejected(world, record):
     assert (response.status, stored(world.node)) == (422, [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lists", ["not polled", "refused"])
 @pytest.mark.parametrize(
     ("change", "expected"), [("removal", "removed"), ("advisory", "contradicted")]

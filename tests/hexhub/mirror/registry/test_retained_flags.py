@@ -22,6 +22,8 @@ from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.repositories.merged_registry import read
 from tests.hexhub.repositories.mirror_rules import rule
 
+pytestmark = pytest.mark.extended
+
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 LOW = wire.Advisory("GHSA-1", "first", "", "", wire.Severity.LOW)

@@ -24,6 +24,8 @@ from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.extended
+
 FACES = ("", "/repo")
 MONTH = timedelta(days=30)
 

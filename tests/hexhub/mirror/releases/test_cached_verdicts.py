@@ -262,6 +262,7 @@ async def start_with_readers(world, monkeypatch, **settings):
     return node
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "topology",

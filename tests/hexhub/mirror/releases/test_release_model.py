@@ -23,6 +23,8 @@ from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support.hex_upstream import LISTS
 
+pytestmark = pytest.mark.extended
+
 NAMES, VERSIONS = ("oak", "elm", "ash"), ("1.0.0", "1.1.0")
 RELEASES = [(name, version) for name in NAMES for version in VERSIONS]
 BAD = {"advisory", "retired", "removed"}

@@ -16,6 +16,8 @@ from tests.hexhub.mirror.releases.release_states import AGPL, MANUAL, VERSION, i
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.mcp.tool_calls import call_tool
 
+pytestmark = pytest.mark.extended
+
 RULES = ("cooldown 7d", "advisory high", "retired", "license deny AGPL-*", "deny denied == 1.1.0")
 PACKAGES = {
     "Has no findings": "clean",

@@ -20,6 +20,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.locks import mix_lock
 
+pytestmark = pytest.mark.extended
+
 
 async def gate(pair, name, version):
     return await pair.hub.nobody.post("/api/check?fail=high", data=mix_lock({name: version}))

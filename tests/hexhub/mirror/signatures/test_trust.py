@@ -27,6 +27,8 @@ from tests.support.chained_upstream import Phase
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY
 
+pytestmark = pytest.mark.extended
+
 FILES = (PINE, f"/repo{PINE}", TARBALL, "/versions")
 
 

@@ -5,6 +5,8 @@ import os
 import random
 import shutil
 
+import pytest
+
 from hexhub.formats.network import outbound_url
 from hexhub.http.blobs import Streamed
 from hexhub.mirror.sources import git_fetch, repositories
@@ -24,6 +26,7 @@ async def transfer(world, inside, name):
     await inside.run("mirror", "import", str(world.folder / name))
 
 
+@pytest.mark.extended
 async def test_served_commits_survive_force_push_consolidation_and_deletion(world, monkeypatch):
     monkeypatch.setattr(repositories, "PACKS_MAX", 2)
     origin, commits = world.origin.repository("acme/lib"), []
@@ -72,6 +75,7 @@ async def test_settings_leave_pushes_and_private_repositories_alone(world):
     assert (await world.get("other/lib.git/info/refs?service=git-upload-pack")).status == 403
 
 
+@pytest.mark.extended
 async def test_prefetch_fetches_a_commit_that_no_branch_reaches(world):
     origin = world.origin.repository("acme/lib")
     origin.commit({"a": b"base"})
@@ -87,6 +91,7 @@ async def test_prefetch_fetches_a_commit_that_no_branch_reaches(world):
     assert (await world.checkout("acme/lib.git", proposed) / "a").read_text() == "proposed"
 
 
+@pytest.mark.extended
 async def test_imports_in_reverse_order_retain_every_commit_and_the_later_refs(world):
     origin, commits = world.origin.repository("acme/lib"), []
     world.origin.files["/acme/lib/releases/tool"] = b"tool"
@@ -180,6 +185,7 @@ async def test_member_that_loses_a_race_for_the_same_refs_writes_nothing(world, 
     assert [await mirror.refresh(url)] == winners
 
 
+@pytest.mark.extended
 async def test_commit_of_a_nested_tag_survives_the_deletion_of_the_tag(world):
     origin = world.origin.repository("acme/lib")
     origin.commit({"a": b"base"})

@@ -4,6 +4,8 @@ import pytest
 
 from tests.hexhub.mirror.sources.world import with_source
 
+pytestmark = pytest.mark.extended
+
 
 async def test_repository_uses_its_origin_until_the_hub_has_the_locked_commit(world):
     origin, url = world.origin.repository("acme/lib"), f"{world.origin.url}/acme/lib.git"

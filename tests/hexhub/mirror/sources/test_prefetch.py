@@ -33,6 +33,7 @@ async def prefetch_lock(world, lock):
     return output.code, {each["path"].rpartition("/")[2]: each["status"] for each in rows}
 
 
+@pytest.mark.extended
 async def test_prefetched_submodules_are_cloned_without_their_origin(world):
     origin = world.origin
     commit = origin.repository("acme/inner").commit({"x.c": b"int x;"})
@@ -58,6 +59,7 @@ async def test_a_submodule_url_with_credentials_is_external(world):
     assert result == (0, {"outer": "fetched", "inner": "external"})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("release", "status"), [("v1.0.0", "fetched"), ("v2.0.0", "external")])
 async def test_a_fork_uses_the_nif_of_the_repository_in_its_mix_exs(world, release, status):
     mix_exs = f'@source_url "{world.origin.url}/acme/fast"'.encode()

@@ -11,6 +11,8 @@ from hexhub.mirror.sources import git_fetch, git_relay
 from tests.hexhub.mirror.sources.world import with_source
 from tests.support.origins import IDENTITY
 
+pytestmark = pytest.mark.extended
+
 
 class Developer:
     """A clone of one repository, with the Git settings for a lock file that names it."""

@@ -89,6 +89,7 @@ def _zip(body: bytes) -> bytes:
     return file.getvalue()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("size", [10, 400_000], ids=["in memory", "spooled"])
 @pytest.mark.parametrize(("ending", "pack"), [(".zip", _zip), (".tar.gz", gzip.compress)])
 async def test_a_build_without_a_listed_checksum_must_be_a_complete_archive(
@@ -141,6 +142,7 @@ async def test_build_that_is_newer_than_its_cached_list_is_served(pair: Pair, pa
     assert (await pair.get(path)).body == b"second"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "path", ["elixir/v9.zip", "elixir/main.exe", "elixir", "gleam/builds.txt", "otp/a/b/c/x.tar.gz"]
 )
@@ -151,6 +153,7 @@ async def test_an_unlisted_build_is_not_requested_upstream(
     assert set(pair.between.requests) <= {"/builds/elixir/builds.txt"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("body", [b"", b"<html>\nmain 0123abc\n</html>", b"\xff\xfe", b"Not found"])
 async def test_a_malformed_build_list_is_502(
     pair: Pair, upstream_files: dict[str, bytes], body: bytes

@@ -71,6 +71,7 @@ async def test_the_quota_evicts_prefetched_files_last_and_removed_ones_never(wor
     assert await omitted(world, node) == [PREFETCHED]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "command", [("add", "prefetched"), ("evict", "prefetched"), ("evict", "--path", PREFETCHED)]
 )

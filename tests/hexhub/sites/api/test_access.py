@@ -105,6 +105,7 @@ def _message(status: int, caller: str, row: Row) -> str | None:
     return None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: f"{row.method} {row.path}")
 async def test_each_caller_gets_the_status_of_the_table(
     callers: dict[str, Person], row: Row
@@ -123,6 +124,7 @@ async def test_each_caller_gets_the_status_of_the_table(
     assert got == expected
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: f"{row.method} {row.path}")
 async def test_every_401_has_a_challenge_and_nothing_else_has(
     callers: dict[str, Person], row: Row

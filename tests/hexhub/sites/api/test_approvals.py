@@ -238,6 +238,7 @@ async def test_a_public_package_can_require_approval(hub: TestHub, olaf: Approve
     assert (await hub.nobody.get("/tarballs/pine-1.1.0.tar")).status == 200
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_the_review_page_shows_changes_and_accepts_an_approval(
     hub: TestHub, mara: Person, olaf: Approver, core

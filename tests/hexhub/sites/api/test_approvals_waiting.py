@@ -20,6 +20,8 @@ from tests.hexhub.sites.api.approvers import CORE, mara as mara, olaf as olaf, r
 from tests.hexhub.sites.api.ci_jobs import Job, operate
 from tests.support.issuer import issuing
 
+pytestmark = pytest.mark.extended
+
 HEADERS = {"Accept": ERLANG, "User-Agent": "hex_core/0.21.0 hex/2.7.0 (Elixir/1.20.0) (OTP/28.0)"}
 KEYS = {
     "user key": ("mara", "api"),

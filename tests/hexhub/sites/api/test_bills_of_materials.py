@@ -20,6 +20,8 @@ from tests.hexhub.sites.api.example_projects import AFFECTED, LOCK, PROJECTS, ma
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["mara"]
 SBOM = f"{PROJECTS}/shop/sbom"
 VERSIONS = {"1.6": SchemaVersion.V1_6, "1.7": SchemaVersion.V1_7}

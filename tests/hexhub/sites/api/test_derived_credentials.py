@@ -19,6 +19,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, TOKEN, ci, operate
 from tests.hexhub.sites.api.trusted_publishers import add_publisher
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["ci"]
 TARBALL = "/repos/acme/tarballs/core-1.0.0.tar"
 

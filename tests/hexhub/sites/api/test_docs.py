@@ -75,6 +75,7 @@ async def test_private_docs_are_fetched_from_their_repository(
     assert (await hub.nobody.get(path)).status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", sorted(ARCHIVES))
 async def test_golden_archives_are_taken_or_refused(
     hub: TestHub, mara: Person, name: str, file: str

@@ -107,6 +107,7 @@ async def test_notices_and_expiry_warnings_override_deprecation_warnings(
     assert noticed.headers["X-Hex-Message"] == '"down";level=fatal'
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("client", "has_header"),
     [

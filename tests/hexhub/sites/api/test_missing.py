@@ -17,6 +17,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     return mara
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("method", "path", "message"),
     [

@@ -31,6 +31,8 @@ from tests.hexhub.grants import (
 from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 CONFIDENTIAL = "00000000-0000-4000-8000-000000000001"
 APP = "https://app.example/back"
 VERIFIER = "v" * 43

@@ -89,6 +89,7 @@ async def offline_client(hub, secret, scope="repositories"):
     return Person(hub, None, f"Bearer {token}")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("steps", REVOCATIONS.values(), ids=REVOCATIONS)
 async def test_token_loses_access_like_a_stored_one(hub, secret, steps):
     bob, store = await hub.user("bob"), hub.hub.store

@@ -99,6 +99,7 @@ async def test_the_otp_challenge_precedes_the_upload(hub: TestHub, mara: Person)
     assert response.status == 401
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("steps", "status"), [(-2, 401), (-1, 201), (0, 201), (3, 201), (5, 401)])
 async def test_an_otp_is_valid_from_one_step_back_to_three_ahead(
     hub: TestHub, mara: Person, steps: int, status: int
@@ -108,6 +109,7 @@ async def test_an_otp_is_valid_from_one_step_back_to_three_ahead(
     assert (await _create_key(me, code(hub, secret, steps))).status == status
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "invalid", ["", "1", "12345", "1234567", "abcdef", "１２３４５６", "0" * 5000]
 )

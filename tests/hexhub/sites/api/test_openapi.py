@@ -16,6 +16,8 @@ from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 METHODS = ("get", "post", "put", "patch", "delete")
 
 

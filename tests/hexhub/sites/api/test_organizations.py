@@ -98,6 +98,7 @@ async def test_a_role_is_accepted_as_an_erlang_atom(
     assert added.value["role"] == "admin"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("body", "errors"),
     [

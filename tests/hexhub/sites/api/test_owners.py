@@ -35,6 +35,7 @@ async def _owners(mara: Person, name: str, repository: str | None = None) -> dic
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("body", "level"),
     [

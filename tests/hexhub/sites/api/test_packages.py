@@ -48,6 +48,7 @@ async def fill(hub: TestHub, mara: Person) -> Person:
     return mara
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("search", "names"),
     [

@@ -144,6 +144,7 @@ def rules(**changed: Any) -> dict[str, Any]:
     return {"repositories": [{"repository": "hexpm"} | changed]}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("given", "errors"),
     [

@@ -15,6 +15,8 @@ from tests.hexhub.sites.api.example_projects import AFFECTED, LOCK, PROJECTS, ma
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 
 async def test_an_uploaded_lock_file_is_checked_and_stored(hub: TestHub, mara: Person) -> None:
     response = await mara.put(LOCK, data=AFFECTED)

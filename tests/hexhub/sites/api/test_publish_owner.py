@@ -6,6 +6,8 @@ from hexhub.schema import AuditRecord
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.api.approvers import olaf as olaf, require_approvals
 
+pytestmark = pytest.mark.extended
+
 OAK = "/api/packages/oak"
 
 

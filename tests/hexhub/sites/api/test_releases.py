@@ -64,6 +64,7 @@ async def test_a_publish_responds_in_erlang_format_on_request(
     }
 
 
+@pytest.mark.extended
 @both_routes
 @pytest.mark.parametrize(
     ("query", "status"),
@@ -310,6 +311,7 @@ async def test_a_package_of_pre_releases_has_no_stable_one(mara: Person, name: s
 # what a tarball says
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("fields", "errors"),
     [

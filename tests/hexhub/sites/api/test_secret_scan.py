@@ -65,6 +65,7 @@ async def test_a_detected_secret_warns_the_publisher_and_emails_the_owners(
     assert SECRET not in page.text
 
 
+@pytest.mark.extended
 async def test_the_publish_transaction_reruns_only_after_a_late_finding(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -92,6 +93,7 @@ async def test_only_package_publishers_can_read_secret_findings(hub: TestHub, ma
         assert response.status == status
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_block_mode_rejects_a_release_with_a_secret(hub: TestHub, mara: Person, core) -> None:
     await hub.organization("acme", mara)
@@ -143,6 +145,7 @@ async def test_a_secret_is_found_in_a_large_package(hub: TestHub, mara: Person) 
     assert "GitHub token in lib/a.ex" in response.headers["X-Hex-Message"]
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_an_organization_sees_findings_and_exempts_files(hub, mara, core):
     await hub.organization("acme", mara)
@@ -158,6 +161,7 @@ async def test_an_organization_sees_findings_and_exempts_files(hub, mara, core):
     assert (await core.publish(mara, tarball("core", "1.2.0", WITH_SECRET))).status == 201
 
 
+@pytest.mark.extended
 @only_public
 @pytest.mark.parametrize(("default", "own"), [("block", "off"), ("off", "block")])
 async def test_the_stricter_mode_applies_to_a_public_package(tmp_path, core, default, own):

@@ -37,6 +37,7 @@ async def new_key(person):
     return (await person.post("/api/keys", {"name": "laptop"})).value["secret"]
 
 
+@pytest.mark.extended
 async def test_an_active_key_is_found_anywhere_until_it_is_revoked(mara):
     key = await new_key(mara)
     large = random.Random(1).randbytes(600_000)

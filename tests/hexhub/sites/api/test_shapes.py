@@ -115,6 +115,7 @@ async def test_a_package_in_a_list_names_the_package_and_not_the_application(
     }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("version", "requirement"),
     [

@@ -46,6 +46,7 @@ async def test_hub_urls_can_be_shortened(hub: TestHub) -> None:
     assert response.status == 201
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("url", "text"),
     [

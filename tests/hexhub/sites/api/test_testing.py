@@ -28,6 +28,7 @@ async def testing(tmp_path: Path) -> AsyncIterator[TestHub]:
         yield hub
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("method", "path"), ROUTES)
 async def test_testing_endpoints_are_404_outside_test_mode(
     hub: TestHub, mara: Person, method: str, path: str
@@ -99,6 +100,7 @@ async def test_test_mode_authorizes_a_device_without_a_browser(testing: TestHub)
     assert "error" in again.value
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("invalid", [None, 5, "", ["x"], {"a": 1}, "a\0b"])
 async def test_wrong_types_are_a_4xx(testing: TestHub, invalid: object) -> None:
     mara = await testing.user("mara")

@@ -15,6 +15,8 @@ from tests.hexhub.hubs import Person
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, TOKEN, ci as ci, operate
 
+pytestmark = pytest.mark.extended
+
 
 async def test_a_job_publishes_a_package_and_its_docs_without_a_secret(hub, mara, ci):
     assert (await hub.nobody.get("/api/trusted-publishing/audience")).value == {

@@ -13,6 +13,8 @@ from tests.hexhub.hubs import ERLANG
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("path", ["packages/pine", "packages/pine/releases/1.0.0"])
 async def test_an_upstream_package_response_is_marked_and_cached(pair: Pair, path: str) -> None:

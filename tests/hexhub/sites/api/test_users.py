@@ -149,6 +149,7 @@ async def resources(hub: TestHub, mara: Person) -> None:
     await (await hub.key("otto", "api")).publish(package("ottos"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("permissions", "query", "status"),
     [

@@ -67,6 +67,7 @@ async def test_webhook_urls_and_secrets_are_not_stored_in_plaintext(
     assert secret not in repr(row)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("given", "field"),
     [

@@ -13,6 +13,8 @@ from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.extended
+
 BODIES: dict[tuple[str, str], tuple[str, ...]] = {
     ("POST", "/api/users"): (
         "username",

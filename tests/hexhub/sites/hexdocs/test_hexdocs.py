@@ -17,6 +17,8 @@ from tests.hexhub.grants import bearer, exchange
 from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import docs_archive, tarball
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "correct horse battery"
 PAGES = {
     "index.html": b"<!DOCTYPE html><title>Home</title><p>hello",

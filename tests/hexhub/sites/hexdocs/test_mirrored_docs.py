@@ -210,6 +210,7 @@ async def test_prefetch_includes_the_newest_documented_elixir(node, upstream, un
     assert node.hub.hub.mirror.prefetched.among(paths) == paths
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", [404, 503])
 @pytest.mark.parametrize("path", [BUILD_LIST, "/docs/mix-1.18.4.tar.gz"])
 async def test_prefetch_reports_unavailable_elixir_docs_and_succeeds(node, upstream, path, status):

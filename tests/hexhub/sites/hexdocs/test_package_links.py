@@ -58,6 +58,7 @@ async def _release(user, repository, name, page=None, **metadata):
         assert (await user.post(path, data=docs)).status == 201
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("file", "syntax"),
     [
@@ -85,6 +86,7 @@ async def test_links_to_hosted_packages_are_rewritten_in_every_syntax(hub, mara,
     assert served[-len(expected) :] == expected
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("other_links", [0, TRACKED_NAMES_MAX])
 @pytest.mark.parametrize(
     ("source", "target"), [("hexpm", "hexpm"), ("acme", "acme"), ("acme", "hexpm")]

@@ -82,6 +82,7 @@ async def tool_text(client: Client, tool: str, **arguments: str) -> str:
     return "".join(each.text for each in result.content)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("mode", MODES)
 async def test_an_assistant_finds_and_reads_private_function_docs(
     hub: TestHub, mara: Person, mode: str
@@ -172,6 +173,7 @@ async def test_an_mcp_key_cannot_use_the_api_or_repository(hub: TestHub, mara: P
     assert (await key.get("/repos/acme/packages/core")).status == 404
 
 
+@pytest.mark.extended
 async def test_long_results_are_paginated_with_a_cursor(hub: TestHub, mara: Person) -> None:
     lines = "".join(f"<p>Line {n} über alles</p>" for n in range(4000))
     archive = docs_archive({"index.html": f"<main>{lines}</main>".encode()})

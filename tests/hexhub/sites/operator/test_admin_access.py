@@ -196,6 +196,7 @@ async def test_suspension_applies_to_an_upload_that_is_still_arriving(hub, root,
         assert response.status == 401
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("credential", ["key", "login"])
 @pytest.mark.parametrize("event", ["suspend", "delete", "admin", "refresh"])
 async def test_backup_download_ends_with_the_callers_access(

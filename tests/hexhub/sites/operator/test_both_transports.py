@@ -3,6 +3,7 @@
 import re
 
 import aiohttp
+import pytest
 
 from hexhub.local import control_socket
 from hexhub.schema import AuditRecord
@@ -25,6 +26,7 @@ def invalid_bodies(spec):
             yield {name: None}, 422, name
 
 
+@pytest.mark.extended
 async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
     async with operated(tmp_path, rate_limits="false") as node:
         root = await node.hub.user("root", admin=True, permissions=("admin",))

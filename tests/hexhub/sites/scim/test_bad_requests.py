@@ -24,6 +24,7 @@ async def send(directory, method, path, body, kind="application/scim+json"):
     return response
 
 
+@pytest.mark.extended
 async def test_malformed_or_oversized_bodies_are_rejected(directory):
     deep = b'{"userName": ' + b"[" * 100_000
     for body in (b"", b"{", b"[]", b"null", b'{"userName": "\\ud800"}', b"\xff", deep):

@@ -16,6 +16,8 @@ from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub.sites.scim.directory import PATCH, running_directory
 
+pytestmark = pytest.mark.extended
+
 OFF = {"op": "replace", "value": {"active": False}}
 ON = {"op": "replace", "value": {"active": True}}
 

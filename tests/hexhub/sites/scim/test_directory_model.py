@@ -17,6 +17,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.sites.scim.directory import USER, running_directory
 from tests.support.provider import providing
 
+pytestmark = pytest.mark.extended
+
 SEEDS = range(int(os.environ.get("DIRECTORY_MODEL_SEEDS", "4")))
 STEPS = 80
 REQUIRED = "staff"

@@ -95,6 +95,7 @@ async def test_the_last_administrator_is_reported_until_suspended(scim, way):
     assert await listed(scim, "deprovisioned_administrators") == {}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("origin", ["sso", "scim", "password"])
 async def test_a_suspension_outlives_its_account_until_it_is_lifted(scim, origin):
     hub, browser = scim.hub, Browser(scim.hub)

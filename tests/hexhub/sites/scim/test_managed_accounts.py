@@ -168,6 +168,7 @@ async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_p
         assert listed.name == "not_provisioned"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("change", ["remove", "delete", "rename"])
 async def test_a_move_suspends_only_for_a_removal_from_the_required_group(
     tmp_path, monkeypatch, change
@@ -285,6 +286,7 @@ async def test_a_newcomer_with_a_reused_login_inherits_nothing(tmp_path):
         assert (account(scim, "vera").disabled, account(scim, "vera2").admin) == (True, False)
 
 
+@pytest.mark.extended
 async def test_a_widely_mapped_group_can_be_filled_renamed_and_deleted(tmp_path):
     async with running_directory(tmp_path) as scim:
         hub, mara = scim.hub.hub, await scim.hub.user("mara")

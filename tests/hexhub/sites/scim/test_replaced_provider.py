@@ -155,6 +155,7 @@ async def test_removing_a_group_of_unknown_origin_retains_the_last_administrator
     assert row(inherited, User, "vera").admin
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "report",
     ["add", "add with a response", "replace", "no path", "put", "namesake", "unrelated patch"],
@@ -184,6 +185,7 @@ async def test_only_a_report_of_the_member_confirms_it(inherited, report):
     assert row(scim, User, "vera").admin == (not lost)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_confirmed", [True, False])
 async def test_pruning_retains_claimed_groups_only_after_a_sign_in_confirms_them(
     inherited, is_confirmed

@@ -28,6 +28,7 @@ DEPARTURES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("departure", DEPARTURES)
 async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure):
     async with running_directory(tmp_path) as scim:

@@ -44,6 +44,7 @@ async def publish(mara: Person, version: str, files: dict[str, bytes]) -> None:
     assert response.status == 201, response.body
 
 
+@pytest.mark.extended
 async def test_hostile_file_names_are_escaped_and_downloadable(hub: TestHub, mara: Person) -> None:
     files = {name: f"bytes of {at}\n".encode() for at, name in enumerate(NAMES)}
     await publish(mara, "1.0.0", files)
@@ -106,6 +107,7 @@ async def test_control_characters_in_a_description_are_neutralized(
     assert meta["description"] == described["description"]
 
 
+@pytest.mark.extended
 async def test_bidirectional_overrides_are_shown_visibly_in_source(
     hub: TestHub, mara: Person
 ) -> None:
@@ -175,6 +177,7 @@ async def test_a_readme_is_plain_text_until_it_is_rendered(
     assert b'class="kd"' in (await page(hub.nobody, source)).body
 
 
+@pytest.mark.extended
 async def test_content_that_is_too_slow_to_render_falls_back_to_plain_text(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:

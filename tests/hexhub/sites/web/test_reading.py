@@ -18,6 +18,8 @@ from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import Requirement, docs_archive, tarball
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "correct horse battery"
 HTML = {"Accept": "text/html,application/xhtml+xml"}
 FILES = {

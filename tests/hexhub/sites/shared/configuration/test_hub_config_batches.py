@@ -43,6 +43,8 @@ from tests.hexhub.hubs import TestHub
 from tests.hexhub.row_reads import rows_read
 from tests.hexhub.sites.shared.configuration.large_configs import COUNT, NEW, apply, exported_config
 
+pytestmark = pytest.mark.extended
+
 GITHUB_JOB = {"claims": {"repository": "acme/core"}, "workflow": "release.yml"}
 OLD = {"rules": ["deny oak"]}
 SHOWN = NEW | {

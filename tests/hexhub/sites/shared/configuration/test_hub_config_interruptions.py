@@ -16,6 +16,7 @@ from tests.hexhub.sites.shared.configuration.large_configs import NEW, apply, ex
 NAMES = NEW["reserved_names"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("stopped", [False, True])
 async def test_a_watched_file_is_reported_as_applied_only_when_complete(hub, monkeypatch, stopped):
     operations, status = hub.hub.jobs.operations, hub.hub.config_file
@@ -45,6 +46,7 @@ async def test_a_watched_file_is_reported_as_applied_only_when_complete(hub, mon
     assert status.state.startswith("partially applied" if stopped else "applied")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "other", [{"notice": {"text": "Two"}}, {"notice": {"text": "One"}, "rules": ["deny oak"]}]
 )

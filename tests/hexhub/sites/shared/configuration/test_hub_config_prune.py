@@ -80,6 +80,7 @@ async def test_the_first_administrator_is_pruned(hub):
     assert (change.sign, change.name) == ("-", ("acme", "joan"))
 
 
+@pytest.mark.extended
 async def test_more_items_than_one_transaction_holds_are_adopted(hub):
     names, now = [f"team_{n}" for n in range(hub_config.CHANGES_MAX + 150)], hub.hub.now()
     await hub.hub.store.transact(

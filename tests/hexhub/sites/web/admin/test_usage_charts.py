@@ -34,6 +34,7 @@ def stored(hub, table=DailyUsage):
         return list(view.scan(table))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "mode", ["hot", "cold", pytest.param("readers", marks=pytest.mark.release)]
 )

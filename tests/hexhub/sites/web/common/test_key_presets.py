@@ -55,6 +55,7 @@ def select(text: str, name: str) -> str:
     return re.search(rf'<select\s+name="{name}".*?</select>', text, re.DOTALL)[0]
 
 
+@pytest.mark.extended
 async def test_every_entry_grants_the_same_permissions(node, browser):
     owners = {
         "repositories": (["--user", "mara"], [PERSONAL]),

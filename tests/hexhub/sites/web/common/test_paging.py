@@ -14,6 +14,7 @@ PASSWORD = "a good password"
 TREES = ["acorn", "birch", "cedar", "dogwood", "elm"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("address", "names"),
     [

@@ -8,6 +8,7 @@ from hexhub.sites.web.common import pages
 from tests.hexhub.browser import Browser
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("path", "template"), [("/login", "sign_in/login.html"), ("/packages", "browse/packages.html")]
 )

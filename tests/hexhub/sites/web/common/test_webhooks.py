@@ -24,6 +24,7 @@ async def hub_with_people(hub: TestHub) -> TestHub:
     return hub
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("who", "base"), [("mara", "/orgs/acme/hooks"), ("root", "/admin/hooks")])
 async def test_the_form_creates_and_validates_a_chat_webhook(
     hub_with_people: TestHub, who: str, base: str

@@ -32,6 +32,7 @@ SEARCH_TERMS = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("term", SEARCH_TERMS)
 async def test_search_finds_a_heading(term):
     hits = await manual_search.search(term)
@@ -68,6 +69,7 @@ async def top_pages(query):
     return [page_of(hit) for hit in (await manual_search.search(query))[:3]]
 
 
+@pytest.mark.extended
 async def test_questions_find_their_page_among_the_first_three():
     questions = yaml.safe_load(QUESTIONS.read_text())
     assert {page for pages in questions.values() for page in pages} <= await page_names()
@@ -79,6 +81,7 @@ async def test_questions_find_their_page_among_the_first_three():
     assert len(missed) <= len(questions) * MISSED_SHARE_MAX, missed
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("question", "section"),
     [
@@ -108,6 +111,7 @@ ERROR_TABLES = {
 ERROR_TABLE = re.compile(r"^\| (?:mix prints|Error|Message[^|]*) \|.*\n((?:\|.*\n)+)", re.M)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("page", ERROR_TABLES)
 async def test_error_messages_are_found_beside_a_frequent_command_or_file_name(page):
     rows = "".join(ERROR_TABLE.findall((manual.DIRECTORY / f"{page}.md").read_text()))
@@ -261,6 +265,7 @@ async def test_an_excerpt_marks_the_matches():
     assert {piece.lower() for piece in hit.excerpt[1::2]} == {"cyclonedx"}
 
 
+@pytest.mark.extended
 async def test_every_setting_finds_its_definition():
     for name, about in declared().items():
         variable = about.variable_name(name)

@@ -154,6 +154,7 @@ async def test_the_organization_audit_log_is_paginated(
             assert (await browser.get(f"{tab}&page={nonsense}")).status == 200
 
 
+@pytest.mark.extended
 async def test_reauthentication_from_any_form_returns_to_an_existing_page(
     hub: TestHub, mara: Person, browser: Browser
 ) -> None:

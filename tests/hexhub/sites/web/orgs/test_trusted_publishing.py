@@ -48,6 +48,7 @@ async def test_a_package_that_exists_has_its_publishers_on_its_own_page(acme: Br
     assert "publish.yml<" not in (await acme.get(PAGE)).text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("invalid", "field"),
     [

@@ -40,6 +40,7 @@ async def browser(hub):
     return browser
 
 
+@pytest.mark.extended
 async def test_readmes_changelogs_and_the_link_list_stay_on_the_hub(hub, browser):
     package, url = "/packages/acme/ledger", hub.hub.url
     for path in ("/diff/acme/ledger/1.0.0..1.1.0", f"{package}?show=changelog", package):

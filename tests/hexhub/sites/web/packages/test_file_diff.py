@@ -5,8 +5,12 @@ from __future__ import annotations
 import re
 from html import unescape
 
+import pytest
+
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
+
+pytestmark = pytest.mark.extended
 
 SCRIPT = b"#!/bin/sh\nexit 0\n"
 

@@ -18,6 +18,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     return mara
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("acorn")
 @pytest.mark.parametrize(
     ("known", "here"),
@@ -93,6 +94,7 @@ async def test_diff_links_for_other_packages_point_to_hexpm(acorn: Person) -> No
         assert link.startswith("https://hex.pm/diffs?"), "a private name is nobody's business"
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("acorn")
 @pytest.mark.parametrize("query", ["", "?diffs[]=acorn", "?diffs[]=a/b/c:1:2"])
 async def test_the_diffs_page_is_404_without_a_valid_comparison(hub: TestHub, query: str) -> None:

@@ -163,6 +163,7 @@ async def test_files_are_searchable_by_path(acorn: TestHub) -> None:
     assert "0 files matching “&lt;b&gt;”" in none.text
 
 
+@pytest.mark.extended
 async def test_a_diff_can_show_a_single_file(acorn: TestHub, mara: Person) -> None:
     await mara.publish(tarball("acorn", "1.3.0", {"lib/acorn.ex": b"def a\n", "b.map": b"{}"}))
     browser = Browser(acorn)

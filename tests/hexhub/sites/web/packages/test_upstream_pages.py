@@ -16,6 +16,8 @@ from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.support.packages import Requirement, tarball
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 
 

@@ -16,6 +16,8 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
 from tests.hexhub.hubs import Person, TestHub
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 
 

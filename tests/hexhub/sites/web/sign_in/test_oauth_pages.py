@@ -19,6 +19,8 @@ from tests.hexhub.browser import Browser, Page
 from tests.hexhub.grants import bearer, device, poll, second_factor
 from tests.hexhub.hubs import Person, TestHub
 
+pytestmark = pytest.mark.extended
+
 PASSWORD = "a good password"
 APP = "00000000-0000-4000-8000-000000000001"
 BACK = "https://app.example/back"

@@ -50,6 +50,7 @@ async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
     assert (await hub.nobody.get("/api/users/otto")).status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("changed", "message"),
     [
@@ -72,6 +73,7 @@ async def test_the_first_run_form_shows_validation_errors(
     assert (await _send(hub, "/first-run", **_first_run(hub))).status == 303
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("token", ["", "wrong", "0" * 48, "ü", "x" * 5000])
 async def test_the_first_run_form_is_404_without_its_token(hub: TestHub, token: str) -> None:
     assert (await hub.nobody.get(f"/first-run?{urlencode({'token': token})}")).status == 404

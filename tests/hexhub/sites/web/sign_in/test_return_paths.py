@@ -164,6 +164,7 @@ async def test_sign_in_links_do_not_repeat_a_secret(hub):
         assert set(links(page, "Sign in")) == {"/login"}, address
 
 
+@pytest.mark.extended
 async def test_a_form_whose_session_ended_returns_to_a_page(hub):
     """The return path must have a GET route, although the form's action often has none."""
     browser = Browser(hub)

@@ -258,6 +258,7 @@ def forged(alg):
     return make
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("override", "message"),
     [

@@ -81,6 +81,7 @@ async def linked_elsewhere(hub, acme):
     return await visit(hub, acme, lena)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("meet", "status", "message", "cause"),
     [

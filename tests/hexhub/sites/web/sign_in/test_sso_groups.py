@@ -19,6 +19,8 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers
 
+pytestmark = pytest.mark.extended
+
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 PASSWORD = "a good password"
 

@@ -76,6 +76,7 @@ async def test_a_logout_for_another_user_or_session_has_no_effect(hub, acme):
     assert await is_signed_in(browser)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("claims", "message"),
     [

@@ -58,12 +58,14 @@ PAGES = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("page", PAGES)
 async def test_dashboard_pages_redirect_anonymous_users_to_sign_in(hub: TestHub, page: str) -> None:
     response = await Browser(hub).get(page)
     assert (response.status, response.location) == (303, f"/login?return={page}")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("page", PAGES)
 async def test_every_dashboard_form_has_a_csrf_token(browser: Browser, page: str) -> None:
     response = await browser.get(page)
@@ -83,6 +85,7 @@ UNGUARDED = {
 }
 
 
+@pytest.mark.extended
 async def test_every_form_is_refused_without_a_csrf_token(hub: TestHub, browser: Browser) -> None:
     checked = 0
     for route in web.routes():
@@ -111,6 +114,7 @@ async def test_profile_changes_appear_in_the_api(browser: Browser, mara: Person)
     assert me["handles"] == {"GitHub": "https://github.com/mara"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fields",
     [
@@ -197,6 +201,7 @@ async def test_without_smtp_a_new_email_address_is_usable_immediately(
     assert "email" not in (await mara.get("/api/users/me")).value
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "address",
     [
