@@ -106,7 +106,7 @@ make_venv() {
   fi
   has_venv_module "$python" ||
     fail "$python has no venv module: install it (Debian, Ubuntu: apt install python3-venv) and start again"
-  say "Creating .venv with $python …"
+  say "Creating ${VENV#"$ROOT"/} with $python …"
   local output
   output=$("$python" -m venv --clear "$VENV" 2>&1) ||
     fail "$python cannot create $VENV: $(printf '%s' "$output" | tail -n 1)"
@@ -116,7 +116,7 @@ make_venv() {
 # install_project [s3|dev]
 install_project() {
   local extra=${1:-} log="$VENV/install.log" began=$SECONDS
-  say "Installing HexHub${extra:+ with the $extra extra} into .venv; this is done once …"
+  say "Installing HexHub${extra:+ with the $extra extra} into ${VENV#"$ROOT"/}; this is done once …"
   rm -f "$VENV/.installed${extra:+-$extra}"
   : >"$log"
   [ "$extra" != dev ] || fetch_uv

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Run the tests: ./scripts/test.sh [--extended | --gate | --release | --long] [--cov] [--install] [pytest arguments]
-#   --extended the further cases of matrices, and the tests in .ci/extended.txt
+# Run the tests: ./scripts/test.sh [TIER] [--python 3.N] [--cov] [--install] [pytest arguments]
+#   --extended the in-process models, long scenarios and large tables
 #   --gate     the release tests in .ci/gate.txt, with the current Hex and rebar3
-#   --release  all release tests and the full property tests
+#   --release  the routine release tests and the full property tests, with the current clients
+#   --complete the same with the whole matrices of clients, releases and proxies
 #   --long     every test
+#   --python   use this version of Python, in a separate environment if .venv has another
 #   --cov      report branch coverage of the code that runs in the test processes
 #   --install  install the external programs even though only some tests are selected
 # Paths are relative to the checkout. With a path or -k, only the Python packages are installed.
@@ -41,7 +43,7 @@ selects_tests() {
   return 1
 }
 
-options=() tier=default install=
+options=() tier=default version='' install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
     --extended) options+=(-m "extended and (smoke or not release) and not long") ;;
@@ -49,9 +51,18 @@ while :; do
       options+=(-m "release and not smoke and not long" --selection=.ci/gate.txt) tier=gate
       export TEST_CLIENTS=current
       ;;
-    --release) options+=(-m "(release or hypothesis) and not long") tier=release ;;
+    --release)
+      options+=(-m "(release or hypothesis) and not long and not matrix") tier=release
+      export TEST_CLIENTS=${TEST_CLIENTS:-current}
+      ;;
+    --complete) options+=(-m "(release or hypothesis) and not long") tier=release ;;
     --long) options+=(-m "long or not long") tier=release ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
+    --python)
+      [[ ${2:-} == 3.1[1-9] ]] || fail "--python needs a version from 3.11, such as: --python 3.14"
+      version=$2
+      shift
+      ;;
     --install) install=true ;;
     *) break ;;
   esac
@@ -59,6 +70,7 @@ while :; do
 done
 selects_tests "$@" || install=true
 install_test_environment "$install"
+[ -z "$version" ] || select_python "$version"
 [ -z "$install" ] || install_test_programs "$tier"
 select_mix
 cd -- "$ROOT"

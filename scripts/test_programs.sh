@@ -33,6 +33,27 @@ install_test_environment() {
   ensure_installed dev
 }
 
+is_python_version() {
+  [ "$("$1" -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)" = "$2" ]
+}
+
+# select_python VERSION: points VENV at an environment with that Python, or fails.
+select_python() {
+  ! is_python_version "$VENV/bin/python" "$1" || return 0
+  local uv python="$PROGRAMS_DIR/python-$1/bin/python"
+  if is_python_version "python$1" "$1"; then
+    python=python$1
+  elif [ ! -x "$python" ]; then
+    conda_install "python-$1" "python=$1" ||
+      fail "Python $1 was not found. Put python$1 or micromamba on PATH."
+  fi
+  uv=$(find_uv) || uv=
+  VENV="$VENV/python-$1"
+  PATH="$PATH${uv:+:${uv%/*}}" PYTHON=$python ensure_installed dev
+  is_python_version "$VENV/bin/python" "$1" ||
+    fail "$VENV does not have Python $1. Delete that directory, and try again."
+}
+
 # install_test_programs default|gate|release
 install_test_programs() {
   install_apt_programs "${APT_PROGRAMS[@]}"

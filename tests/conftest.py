@@ -14,7 +14,7 @@ from tests.cluster.chaos.nets import may_make_namespaces
 from tests.end_to_end.mix import require_mix
 from tests.support import run_directory
 
-pytest_plugins = ["tests.ci.plugin", "tests.tiers"]
+pytest_plugins = ["tests.tiers", "tests.ci.plugin", "tests.ci.shards", "tests.ci.subjects"]
 
 # Show the compared values when an assertion fails in these support modules.
 pytest.register_assert_rewrite(

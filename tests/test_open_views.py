@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.subject("tooling")
+
 SUSPENSIONS = (ast.Await, ast.AsyncFor, ast.AsyncWith)
 
 

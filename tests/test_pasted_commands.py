@@ -13,7 +13,7 @@ from tests.hexhub.cli.printed_commands import COMMAND, ROOT, texts
 from tests.hexhub.snippets.example_targets import TARGETS
 from tests.support.shell_hazards import find_hazards
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.subject("tooling"), pytest.mark.extended]
 
 PROGRAMS = "curl|docker|escript|export|git|gleam|helm|hexhub|kubectl|mix|pipx?|rebar3|systemctl|uv"
 INLINE_COMMAND = re.compile(rf"(?:`|<code>)((?:\w+=\S+ )*(?:{PROGRAMS}) [^`\n]+?)(?:`|</code>)")

@@ -13,6 +13,8 @@ import pytest
 
 from tests.support.headings import anchors
 
+pytestmark = pytest.mark.subject("tooling")
+
 ROOT = Path(__file__).resolve().parents[1]
 SOURCE = ("*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "Dockerfile")
 IN_SOURCE = re.compile(r"(?<![\w/.\"-])((?:docs|cluster|hexhub|k8s)/[\w/.-]*\.md)(?:#([\w-]+))?")

@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.subject("tooling")
+
 TEST_IMPORT = re.compile(
     r"^ *(?:from|import) (?:tests\b|\.)(?:[^\n(#]*\([^)]*?|[^\n(#]*?)\btest_\w+", re.MULTILINE
 )

@@ -14,7 +14,9 @@ EXTENDED = f"extended and {QUICK}"
 """The marker expression of `scripts/test.sh --extended`."""
 DEFAULT = f"not {EXTENDED}"
 """The marker expression in pyproject.toml."""
-RELEASE = "(release or hypothesis) and not long"
+COMPLETE = "(release or hypothesis) and not long"
+"""The marker expression of `scripts/test.sh --complete`."""
+RELEASE = f"{COMPLETE} and not matrix"
 """The marker expression of `scripts/test.sh --release`."""
 RELEASE_DIRECTORIES = (
     "tests/end_to_end/browser/",
@@ -50,12 +52,15 @@ def _is_quick_run(config):
 
 
 def pytest_configure(config):
-    """A path below tests/ selects its tests of every tier but `long`."""
+    """A path below tests/ selects its routine tests of every tier, and a test ID all its cases."""
     paths = [Path(each.partition("::")[0]).absolute() for each in config.args]
-    if config.option.markexpr in (DEFAULT, EXTENDED, RELEASE) and any(
+    if config.option.markexpr in (DEFAULT, EXTENDED, RELEASE, COMPLETE) and any(
         ROOT / "tests" in path.parents for path in paths
     ):
-        config.option.markexpr = "not long"
+        is_complete = config.option.markexpr == COMPLETE or any(
+            "::" in each for each in config.args
+        )
+        config.option.markexpr = "not long" if is_complete else "not long and not matrix"
     elif _is_quick_run(config) and (config.option.keyword or config.getoption("lf", False)):
         config.option.markexpr = QUICK  # a named or failed case may be in either tier
 

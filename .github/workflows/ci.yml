@@ -6,21 +6,24 @@ on:
   pull_request:
   workflow_call:
     inputs:
-      part:
-        description: A part of the full run. Without it, the gate runs.
+      stage:
+        description: A stage of the full run. Without it, the gate runs.
         type: string
+      complete:
+        description: Include the whole matrices.
+        type: boolean
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}-${{ inputs.part || 'gate' }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ inputs.stage || 'gate' }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60
     container:
       # The Hex clients come from Debian's archive.
       image: python:3.11-bookworm
@@ -39,6 +42,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run ${PART:+--full "$PART"}
+      - run: .ci/run ${STAGE:+"$MODE" "$STAGE"}
         env:
-          PART: ${{ inputs.part }}
+          MODE: ${{ inputs.complete && '--complete' || '--full' }}
+          STAGE: ${{ inputs.stage }}

@@ -12,6 +12,8 @@ jobs:
     uses: ./.github/workflows/ci.yml
   full:
     uses: ./.github/workflows/full.yml
+    with:
+      complete: true
   build:
     needs: [gate, full]
     runs-on: ubuntu-latest

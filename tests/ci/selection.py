@@ -1,4 +1,4 @@
-"""Reads the lists of tests in .ci/.
+"""Reads a list of tests, such as .ci/gate.txt.
 
 Each line is a file, a test function or one parametrized test, written as pytest prints its ID. `*`
 matches any text, including `/`. Files start in the order of their first line.
@@ -11,7 +11,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 GATE = ROOT / ".ci/gate.txt"
-PARTS = {file.stem: file for file in sorted(ROOT.glob(".ci/parts/*.txt"))}
 
 
 @cache

@@ -1,17 +1,17 @@
-"""The parts of the full run omit no test, and the gate cannot lose one silently."""
+"""The stages of the full run omit no test, and the gate cannot lose one silently."""
 
+import json
 import os
 import re
 import sys
-from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 
 from tests import tiers
-from tests.ci.selection import GATE, PARTS, ROOT, Selection, matches
+from tests.ci import shards, subjects
+from tests.ci.selection import GATE, ROOT, Selection, matches
 from tests.support.node import run
-
-FILES = [file.relative_to(ROOT).as_posix() for file in ROOT.glob("tests/**/test_*.py")]
 
 
 @pytest.mark.parametrize(
@@ -31,23 +31,30 @@ def test_a_pattern_matches_whole_names(pattern, expected):
     assert matches(pattern, "tests/a/test_b.py::test_one[previous-3]") is expected
 
 
-def test_every_file_is_in_exactly_one_part():
-    parts = {name: Selection.read(file) for name, file in PARTS.items()}
-    for file in FILES:
-        names = [name for name, part in parts.items() if part.includes(file)]
-        assert len(names) == 1, f"list {file} in one file of .ci/parts/; it is in {names}"
-    assert [line for part in parts.values() for line in part.unmatched(FILES)] == []
+def test_shards_are_balanced_by_duration():
+    assert shards.balance({"a": 2, "b": 9, "c": 4, "d": 3}, 2) == {"b": 1, "a": 2, "c": 2, "d": 2}
 
 
-def test_contributing_maps_every_source_folder_to_existing_parts():
+def test_storing_durations_retains_the_tests_that_did_not_run(tmp_path):
+    first, second = tiers.SMOKE_FILES[:2]
+    old = {first: {"routine": 1, "matrix": 7}, second: {"routine": 5}, "deleted.py": {"routine": 9}}
+    (path := tmp_path / "durations.json").write_text(json.dumps(old))
+    reports = [
+        SimpleNamespace(nodeid=f"{file}::test", keywords=keywords, duration=1.4)
+        for file, keywords in ((first, []), (first, []), (second, ["matrix"]))
+    ]
+    shards.store_durations(path, reports)
+    assert json.loads(path.read_text()) == {
+        first: {"routine": 3, "matrix": 7},
+        second: {"routine": 5, "matrix": 1},
+    }
+
+
+def test_contributing_lists_every_subject_and_their_directories_exist():
     page = (ROOT / "CONTRIBUTING.md").read_text()
-    table = page.partition("| After changing | Run these parts |\n")[2].partition("\n\n")[0]
-    rows = [line.split("|")[1:3] for line in table.splitlines()]
-    paths, parts = ({*re.findall(r"`(.+?)`", "".join(cells))} for cells in zip(*rows, strict=True))
-    assert parts == set(PARTS)
-    assert [path for path in paths if not (ROOT / path).exists()] == []
-    folders = {f"hexhub/{file.parent.name}/" for file in ROOT.glob("hexhub/*/__init__.py")}
-    assert {*folders, "cluster/", "k8s/", "scripts/", "bench/", "docs/"} - paths == set()
+    for name, directories in subjects.DIRECTORIES.items():
+        assert f"`{name}`" in page
+        assert all((ROOT / "tests" / each).is_dir() for each in directories)
 
 
 def run_pytest(*options, **variables):
@@ -63,14 +70,29 @@ def collect(*options):
 
 
 @pytest.mark.release
-def test_the_parts_together_collect_every_test_that_is_not_long():
-    in_parts = Counter()
-    for file in PARTS.values():
-        in_parts.update(collect("-m", tiers.RELEASE, f"--selection={file}"))
-    assert set(in_parts.values()) == {1}
+def test_the_stages_together_collect_every_test_that_is_not_long():
+    in_shards = [collect("-m", tiers.COMPLETE, f"--shard={number}/2") for number in (1, 2)]
+    first, second = ({test.partition("::")[0] for test in each} for each in in_shards)
+    assert first.isdisjoint(second)
     default, extended = collect(), collect("-m", tiers.EXTENDED)
-    assert {*in_parts, *default, *extended} == set(collect("-m", "not long"))
+    assert {*default, *extended}.union(*in_shards) == set(collect("-m", "not long"))
     assert set(default).isdisjoint(extended)
+
+
+@pytest.mark.release
+def test_a_routine_run_has_the_previous_and_the_oldest_release_unless_a_test_is_named():
+    file = "tests/upgrade/test_mixed_voters.py"
+    routine, complete = collect(file), collect("-m", tiers.COMPLETE, file)
+    assert [test.partition("[")[2] for test in routine] == ["previous]", "0.3.0]"]
+    assert set(routine) < set(complete)
+    assert collect(complete[-1]) == complete[-1:]
+
+
+@pytest.mark.release
+def test_a_subject_selects_by_directory_and_by_marker():
+    mirror = {"tests/end_to_end/test_mirror.py", "tests/hexhub/mirror/test_confusion.py"}
+    tests = collect("--subject=mirror", *mirror, "tests/end_to_end/test_backup.py")
+    assert {test.partition("::")[0] for test in tests} == mirror
 
 
 @pytest.mark.release
@@ -84,7 +106,7 @@ def test_the_gate_fails_if_a_line_selects_nothing(workers):
 @pytest.mark.release
 def test_a_selection_runs_only_its_tests_and_ci_prints_the_slowest_files(tmp_path):
     file = "tests/ci/test_selection.py"
-    lines = f"\ufeff# A comment\r\n\r\n{file}::test_every_file_is_in_exactly_one_part \r\n"
+    lines = f"\ufeff# A comment\r\n\r\n{file}::test_shards_are_balanced_by_duration \r\n"
     (tmp_path / "list").write_bytes(lines.encode())
     output = run_pytest(f"--selection={tmp_path / 'list'}", CI="true")
     assert re.search(r"^1 passed", output.text, re.M), output.text

@@ -13,6 +13,7 @@ from tests.deploy import manual
 from tests.deploy.chart import CHART
 from tests.deploy.kubelet import secret_files
 from tests.programs import require
+from tests.support import matrix
 from tests.upgrade.releases import PREVIOUS_VERSION
 
 OLD, NEW = "0a" * 32, "1b" * 32
@@ -113,7 +114,12 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
 
 
 @pytest.mark.parametrize("reuse", [[], ["--reuse-values"]], ids=["new values", "reused values"])
-@pytest.mark.parametrize("version", [PREVIOUS_VERSION, "0.7.0", "0.6.0", "0.5.0"])
+@pytest.mark.parametrize(
+    "version",
+    matrix.cases(
+        [PREVIOUS_VERSION, "0.7.0", "0.6.0", "0.5.0"], routine=[PREVIOUS_VERSION, "0.5.0"]
+    ),
+)
 def test_the_previous_chart_is_upgraded_and_rolled_back_with_its_secret(
     release, released_charts, version, reuse
 ):

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import yaml
 
-from tests.ci.selection import PARTS
 from tests.programs import require
 
 WORKFLOW = Path(__file__).resolve().parents[2] / ".github/workflows/ci.yml"
@@ -25,19 +24,27 @@ def test_the_workflow_runs_the_pipeline_with_the_full_history():
     (job,) = yaml.safe_load(WORKFLOW.read_text())["jobs"].values()
     assert job["steps"][0]["with"]["fetch-depth"] == 0
     assert job["steps"][-1] == {
-        "run": '.ci/run ${PART:+--full "$PART"}',
-        "env": {"PART": "${{ inputs.part }}"},
+        "run": '.ci/run ${STAGE:+"$MODE" "$STAGE"}',
+        "env": {
+            "MODE": "${{ inputs.complete && '--complete' || '--full' }}",
+            "STAGE": "${{ inputs.stage }}",
+        },
     }
 
 
-def test_every_part_runs_each_night_even_if_another_fails():
+def test_every_stage_runs_each_night_even_if_another_fails():
     workflow = yaml.safe_load(FULL.read_text())
     ((schedule,), (job,)) = workflow[True]["schedule"], workflow["jobs"].values()
     assert schedule["cron"].endswith(" * * *")
-    assert job["strategy"] == {"fail-fast": False, "matrix": {"part": ["default", *PARTS]}}
-    assert job["with"] == {"part": "${{ matrix.part }}"}
-    # Parts in one group would cancel each other.
-    assert "inputs.part" in yaml.safe_load(WORKFLOW.read_text())["concurrency"]["group"]
+    usage = subprocess.check_output([WORKFLOW.parents[2] / ".ci/run", "--help"], text=True)
+    stages = usage.partition("\nstages: ")[2].split()
+    assert job["strategy"] == {"fail-fast": False, "matrix": {"stage": stages}}
+    assert job["with"] == {
+        "stage": "${{ matrix.stage }}",
+        "complete": "${{ inputs.complete || false }}",
+    }
+    # Stages in one group would cancel each other.
+    assert "inputs.stage" in yaml.safe_load(WORKFLOW.read_text())["concurrency"]["group"]
 
 
 def test_a_release_waits_for_the_gate_and_the_full_run():
@@ -45,6 +52,7 @@ def test_a_release_waits_for_the_gate_and_the_full_run():
     assert "if" not in jobs["build"]
     awaited = {Path(jobs[name]["uses"]).name for name in jobs["build"]["needs"]}
     assert awaited == {WORKFLOW.name, FULL.name}
+    assert jobs["full"]["with"] == {"complete": True}
 
 
 def test_a_version_tag_runs_the_release_script_without_write_permissions():

@@ -8,8 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests import programs
+from tests.support import matrix
 
-NAMES = ("oldest", "current", *(["extra"] if os.environ.get("EXTRA_MIX_HOME") else []))
+VERSIONS = matrix.cases(["oldest", "current"], routine=["current"])
+"""The parameters of a test that depends on the version of Hex or rebar3."""
+WITH_EXTRA = [*VERSIONS, *(["extra"] if os.environ.get("EXTRA_MIX_HOME") else [])]
 """Set EXTRA_MIX_HOME to test the client setups with another version as well."""
 
 
@@ -32,7 +35,7 @@ class HexClient:
 
 
 def require(name: str) -> HexClient:
-    """Return one of NAMES. Without it, skip the test, or fail it in CI."""
+    """Return the oldest, current or extra client. Without it, skip the test, or fail it in CI."""
     home = os.environ.get(f"{name.upper()}_MIX_HOME")
     client = HexClient(Path(home or os.devnull))
     if not client.version:

@@ -13,7 +13,7 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 
 RELEASES = (
     ("deep", "1.0.0", {}),
@@ -55,7 +55,7 @@ def offline(tmp_path_factory):
         yield inside, folder / "upstream.pem"
 
 
-@pytest.mark.parametrize("client", hex_clients.NAMES)
+@pytest.mark.parametrize("client", hex_clients.WITH_EXTRA)
 def test_mix_resolves_to_the_prefetched_versions(offline, client, tmp_path):
     (node, upstream_key), variables = offline, hex_clients.require(client).environment
     (tmp_path / "hub.pem").write_text(node.public_key())

@@ -26,7 +26,7 @@ from tests.support.origins import Origin
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 
 SCRIPT = b"#!/bin/sh\necho works\n"
 TOOLS = {"esbuild": "Esbuild", "tailwind": "Tailwind", "dart_sass": "DartSass", "bun": "Bun"}
@@ -189,7 +189,7 @@ def test_project_builds_with_every_origin_stopped_and_behind_an_air_gap(tmp_path
         build(tmp_path / "gap", project, inside.url, key, "oldest")
 
 
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_the_install_script_reports_an_unavailable_file_and_installs_the_others(tmp_path, version):
     programs.require("curl")
     hexpm, key = Registry("hexpm"), tmp_path / "hexpm.pem"

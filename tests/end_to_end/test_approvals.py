@@ -9,7 +9,7 @@ import pytest
 from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("clients", "application"), pytest.mark.mix]
 
 
 def test_a_release_is_resolved_once_it_is_approved(

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.end_to_end.rebar3_hex import Rebar3Hex
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
+
+pytestmark = pytest.mark.subject("cluster", "application")
 
 
 def test_an_approval_is_visible_on_every_node_immediately(tmp_path):

@@ -11,6 +11,8 @@ from tests.end_to_end.backup_page import archive_blocks
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode, run
 
+pytestmark = pytest.mark.subject("storage")
+
 
 def lines() -> list[str]:
     return [line for block in archive_blocks() for line in block.splitlines()]

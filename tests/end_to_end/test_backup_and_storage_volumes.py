@@ -15,6 +15,8 @@ from tests.support.issuer import issuing_beside as on_thread
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("storage")
+
 
 @pytest.fixture
 def stack():

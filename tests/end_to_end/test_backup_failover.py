@@ -13,7 +13,7 @@ from tests.end_to_end.traffic import package, sha256
 from tests.support import members
 from tests.support.polling import PATIENCE_S, until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.subject("storage"), pytest.mark.timeout(900)]
 
 URL, PASSPHRASE = f"s3://{BUCKET}/backups", "correct horse battery"
 

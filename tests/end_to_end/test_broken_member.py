@@ -32,6 +32,8 @@ from tests.support.packages import tarball
 from tests.support.polling import until
 from tests.support.receiver import receiver
 
+pytestmark = pytest.mark.subject("cluster", "mirror", "operations")
+
 NAMES = ("hub1", "hub2", "hub3")
 MINUTE_S = 60
 BALANCER_S = 3
@@ -46,6 +48,8 @@ FAULTS = [
         for mode in ("refuse", "hang")
     ),
 ]
+ROUTINE_ROLES = {"refuse": "follower", "hang": "leader"}
+"""The routine run has every fault once, and the complete run has it in both roles."""
 
 
 class ReusableTokens(list):
@@ -304,8 +308,16 @@ def select(hub, role):
     return leader if role == "leader" else hub.members.others(leader)[0]
 
 
-@pytest.mark.parametrize("role", ["leader", "follower"])
-@pytest.mark.parametrize(("work", "mode"), FAULTS)
+@pytest.mark.parametrize(
+    ("work", "mode", "role"),
+    [
+        pytest.param(
+            work, mode, role, marks=() if role == ROUTINE_ROLES[mode] else pytest.mark.matrix
+        )
+        for work, mode in FAULTS
+        for role in ("leader", "follower")
+    ],
+)
 def test_one_broken_member_is_avoided_and_reported(hub, work, mode, role):
     node, leader = select(hub, role), hub.members.leader
     others, is_essential = hub.members.others(node), work in ("write", "storage")

@@ -17,6 +17,8 @@ from tests.support.origins import Origin
 from tests.support.packages import mix_project
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("deploy")
+
 SLOW_S = 3 * time_budgets.READ_ATTEMPT_S + 2
 """Longer than all attempts of an ordinary read."""
 PROFILE = ". ~/.hexhub/*/env.sh"

@@ -14,6 +14,8 @@ from tests.support.node import RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry
 
+pytestmark = pytest.mark.subject("mirror")
+
 NUMBERS = count()
 
 
@@ -62,7 +64,7 @@ def test_mix_does_not_install_its_cached_copy(hub, tmp_path):
     assert_blocks_apply(hub, name, fetch, mix_project, "Unknown package version")
 
 
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_rebar3_does_not_install_its_cached_copy(hub, tmp_path, version):
     (node, key), name = hub, f"core{next(NUMBERS)}"
     repository = Repository("acme", f"{node.url}/repos/acme", node.command("public-key"), key)

@@ -39,6 +39,8 @@ from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
 
+pytestmark = pytest.mark.subject("setup")
+
 LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
 TESTED_ELSEWHERE = "Plain setup|One private repository|Transparent mirror|Renovate"
@@ -357,7 +359,7 @@ def in_parallel(function, items):
 
 @pytest.mark.timeout(1800)  # it starts Erlang up to 200 times
 @pytest.mark.parametrize("hub", ["open", "closed"])
-@pytest.mark.parametrize("client", hex_clients.NAMES)
+@pytest.mark.parametrize("client", hex_clients.WITH_EXTRA)
 def test_every_documented_setup(client, hub, tmp_path):
     with ExitStack() as stack:
         lab = Lab(tmp_path, hex_clients.require(client), stack, closed=hub == "closed")

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.end_to_end.fake_time import Clock
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster")
 
 
 def test_a_node_tolerates_forward_and_backward_clock_jumps(tmp_path: Path) -> None:

@@ -13,6 +13,8 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
 
+pytestmark = pytest.mark.subject("clients")
+
 PUBLIC, PRIVATE = '{:moss, "~> 1.0"}', '{:vault, "~> 1.0", organization: "acme"}'
 
 

@@ -27,6 +27,8 @@ from tests.support.members import MemberNode, Members
 from tests.support.node import Response
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 NO_MAJORITY = re.compile("the cluster has no (leader|quorum) and nothing was changed")
 
 

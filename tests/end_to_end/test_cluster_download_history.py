@@ -3,9 +3,13 @@
 import json
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end.replica_cluster import Cluster, exchange, package
 from tests.hexhub.packages import docs
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster")
 
 PATHS = [
     *(f"/repos/acme/tarballs/{name}-1.0.0.tar" for name in ("inner", "outer")),

@@ -16,6 +16,8 @@ from tests.support.node import ROOT
 from tests.support.own_network import own_network
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 PAGE = (ROOT / "docs" / "operations" / "cluster.md").read_text("utf-8")
 ON_THREE, ON_ONE_MACHINE = (text for _, text in blocks(PAGE, "## Create a cluster"))
 ((_, GROW),) = blocks(PAGE, "## Add nodes")

@@ -9,6 +9,8 @@ from tests.hexhub.packages import package
 from tests.support.members import MemberNode, start
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 TARBALL = "/tarballs/pine-1.0.0.tar"
 LOOSENS = "this loosens ANONYMOUS_READ from false to true on"
 

@@ -20,6 +20,8 @@ from tests.support.node import PASSWORD
 from tests.support.polling import until
 from tests.support.source_copy import copy_source
 
+pytestmark = pytest.mark.subject("cluster")
+
 NAMES = ("hex_hub1", "hex_hub2", "hex_hub3")
 COMMAND_S = 120.0
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests import programs
-from tests.end_to_end import rebar3
+from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.nif_packages import nif_package
 from tests.end_to_end.setup_lab import (
     ORIGINS,
@@ -26,6 +26,8 @@ from tests.support import setup_page
 from tests.support.origins import Origin
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry
+
+pytestmark = pytest.mark.subject("setup")
 
 BUILD = {"mix": "mix deps.get\nmix compile", "rebar3": "rebar3 compile"}
 
@@ -43,7 +45,7 @@ def files_with_credentials(lab, machine):
 
 
 @pytest.mark.parametrize("anonymous_read", ["true", "mirror", "false"])
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
     tools = ["mix", "rebar3"][:: -1 if anonymous_read == "mirror" else 1]
     with running_lab(tmp_path, version, anonymous_read) as lab:
@@ -74,7 +76,7 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
         assert lab.node.url not in laptop.run("cd && mix hex.repo list && mix hex.config")
 
 
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_the_setup_works_on_a_previously_configured_laptop(tmp_path, version):
     with running_lab(tmp_path, version, "false") as lab:
         lab.open_page()
@@ -135,7 +137,7 @@ def test_a_machine_with_only_erlang_receives_rebar3(tmp_path):
         assert fetched(job, "rebar3") == ORIGINS
 
 
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_rebar3_sends_no_key_to_a_vendor_that_the_project_names(tmp_path, version):
     vendor, received = Registry("oban"), []
     vendor.respond = lambda path, authorization: received.append(authorization) or (404, {}, b"")

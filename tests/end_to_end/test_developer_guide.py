@@ -11,7 +11,7 @@ from tests.ports import free_ports
 from tests.support.node import ROOT
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("setup"), pytest.mark.mix]
 
 GUIDES = ("docs/developers.md", "docs/publishing.md")
 PAGE = "".join((ROOT / guide).read_text("utf-8") for guide in GUIDES)

@@ -16,6 +16,8 @@ from tests.support import members
 from tests.support.node import ROOT
 from tests.support.polling import PATIENCE_S, until
 
+pytestmark = pytest.mark.subject("storage")
+
 
 def manual(heading, folder, without=None):
     """The lines of a section's code blocks, with the test's bucket and directory.

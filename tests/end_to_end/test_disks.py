@@ -18,6 +18,8 @@ from tests.support.members import start
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("storage")
+
 NO_ROOM = "no space left on the server's disk"
 RESERVE = 64 << 20
 

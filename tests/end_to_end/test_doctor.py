@@ -19,6 +19,8 @@ from tests.end_to_end.mix import mix_home
 from tests.ports import free_ports
 from tests.support.node import ROOT, Output, RunningNode, run
 
+pytestmark = pytest.mark.subject("operations")
+
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningNode]:

@@ -22,6 +22,8 @@ from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import mix_project, tarball
 
+pytestmark = pytest.mark.subject("operations")
+
 PAGES = (
     "configuration-as-code",
     "retention",

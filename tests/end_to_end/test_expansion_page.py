@@ -17,7 +17,10 @@ from tests.end_to_end.production_install import (
 from tests.support.debian_machine import HOST, debian_machine
 from tests.support.own_network import own_network
 
-pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
+pytestmark = [
+    pytest.mark.subject("operations", "storage"),
+    pytest.mark.timeout(900),
+]  # the fixtures install packages
 
 
 SCP = "scp() { cp -r settings/hexhub /etc/; }\n"

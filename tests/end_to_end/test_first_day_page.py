@@ -5,9 +5,13 @@ from __future__ import annotations
 import re
 import shlex
 
+import pytest
+
 from tests.deploy import manual
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
+
+pytestmark = pytest.mark.subject("operations")
 
 PAGE = "operations/production.md"
 STEPS = (

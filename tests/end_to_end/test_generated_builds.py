@@ -15,6 +15,8 @@ from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 
+pytestmark = pytest.mark.subject("setup")
+
 WORKFLOWS = [name for name, each in CATALOG.items() if re.search("workflows|gitlab", each.file)]
 DEPS = '[{:ex_core, "~> 1.0", organization: "acme"}, {:ex_mirrored, "~> 1.0"}]'
 RUNS = itertools.count()

@@ -17,6 +17,8 @@ from tests.support.node import RunningNode, request
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 
+pytestmark = pytest.mark.subject("clients")
+
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 

@@ -20,6 +20,8 @@ from tests.hexhub.http import certificates
 from tests.support.node import RunningNode
 from tests.support.own_network import own_network
 
+pytestmark = pytest.mark.subject("clients")
+
 BEGIN, END = b"-----BEGIN PUBLIC KEY-----", b"-----END PUBLIC KEY-----"
 HOSTS = ("hex.pm", "repo.hex.pm")
 

@@ -7,6 +7,8 @@ import re
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.end_to_end import balancers
 from tests.end_to_end.clean import Machine, blocks
 from tests.hexhub.sites.git_remotes import NEW, REFS, REMOTE, UPLOAD, commit, want
@@ -15,6 +17,8 @@ from tests.support import members
 from tests.support.git import git
 from tests.support.node import ROOT
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("clients")
 
 
 def test_gleam_follows_the_manual(node, mara, outside, tmp_path):

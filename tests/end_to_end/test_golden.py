@@ -15,6 +15,8 @@ from tests.programs import require
 from tests.support.node import Response, RunningNode
 from tests.support.packages import mix_project, tarball
 
+pytestmark = pytest.mark.subject("clients")
+
 GOLDEN = Path(__file__).resolve().parents[1] / "golden"
 GOOD: list[dict[str, Any]] = json.loads((GOLDEN / "good.json").read_text("utf-8"))
 BAD: list[dict[str, Any]] = json.loads((GOLDEN / "bad.json").read_text("utf-8"))

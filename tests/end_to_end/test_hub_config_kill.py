@@ -7,8 +7,12 @@ import random
 import threading
 from pathlib import Path
 
+import pytest
+
 from tests.support.node import RunningNode
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster", "application")
 
 COUNT = 1000
 ROUNDS = 12

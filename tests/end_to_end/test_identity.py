@@ -4,9 +4,13 @@ import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
+
 from tests.end_to_end.replica_cluster import Cluster
 from tests.support.members import MemberNode
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster")
 
 
 def data(node):

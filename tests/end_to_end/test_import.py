@@ -25,6 +25,8 @@ from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs, package
 from tests.support.node import ROOT, RunningNode, run
 
+pytestmark = pytest.mark.subject("clients")
+
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[RunningNode]:

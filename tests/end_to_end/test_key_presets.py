@@ -6,7 +6,7 @@ import pytest
 
 from tests.end_to_end.mix import Mix, write_project
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("clients", "application"), pytest.mark.mix]
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,8 @@ from tests.support.node import RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 PUBLISHERS = 4
 
 

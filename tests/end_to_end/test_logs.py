@@ -10,8 +10,12 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import pytest
+
 from tests.hexhub.packages import package
 from tests.support.node import PASSWORD, RunningNode
+
+pytestmark = pytest.mark.subject("operations")
 
 CANARY = "canary-9f27c1d0"
 

@@ -16,6 +16,8 @@ from tests.support.members import MemberNode, Members
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 CONTENT = tarball("first", "1.0.0", rebar3_project("first", "1.0.0"))
 
 

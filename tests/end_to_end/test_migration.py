@@ -19,6 +19,8 @@ from tests.support.node import ROOT, RunningNode, run
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.source_registry import FINGERPRINT, PEM, Registry
 
+pytestmark = pytest.mark.subject("clients")
+
 PACKAGES = 600
 
 

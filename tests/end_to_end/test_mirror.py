@@ -24,6 +24,8 @@ from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, mix_project, rebar3_project, tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("mirror")
+
 DEPS = '[{trunk, "~> 1.0"}]'
 BIG = 6_000_000
 """Bytes of a tarball that is no longer sent in one go."""

@@ -19,6 +19,8 @@ from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("mirror")
+
 NAMES = ["soil", "moss", "fern", "pine"]
 
 

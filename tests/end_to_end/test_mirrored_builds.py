@@ -20,7 +20,7 @@ from tests.support.packages import mix_project, tarball
 from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 
 LINUX = ("linux-x64", "linux-arm64")
 INCOMPLETE = {"outside", "lib_pro", "password", "foreign_submodule", "outside_nif", "guessed_nif"}
@@ -155,7 +155,7 @@ def add_public_packages(world):
         world.hexpm.add(package)
 
 
-@pytest.fixture(params=["oldest", "current"])
+@pytest.fixture(params=hex_clients.VERSIONS)
 def world(request, tmp_path):
     programs.require("curl")
     (tmp_path / "hexpm.pem").write_bytes(PEM)

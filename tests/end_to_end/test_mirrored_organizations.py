@@ -20,6 +20,8 @@ from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 from tests.upgrade import releases
 
+pytestmark = pytest.mark.subject("mirror", "setup")
+
 PINNING_RELEASE = "3aaaa392911de533aa530a988d170950d50c65d7"
 """0.6.0, whose profiles have hex.pm's key for an organization."""
 
@@ -85,7 +87,7 @@ def fetch(machine, node, route):
     return [(machine.directory / name).read_text() for name in ("mix.lock", "rebar.lock")]
 
 
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_repeating_the_setup_moves_an_old_profile_and_retains_the_locks(node, tmp_path, version):
     dependencies = (
         '[{:billing, "~> 1.0", repo: "globex"}, {:reports, "~> 1.0", organization: "globex"},'

@@ -13,7 +13,7 @@ from tests.end_to_end.registry import read_package
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("clients"), pytest.mark.mix]
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,8 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import mix_project, tarball
 
+pytestmark = pytest.mark.subject("clients")
+
 
 @pytest.fixture(scope="module", autouse=True)
 def vault(node, mara):

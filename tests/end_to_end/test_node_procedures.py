@@ -18,6 +18,8 @@ from tests.support.members import MemberNode, Members, start as start_cluster
 from tests.support.node import ROOT
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 NAMES = ("hub1", "hub2", "hub3", "hub4")
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 

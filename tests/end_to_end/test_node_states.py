@@ -16,6 +16,8 @@ from tests.support.members import SECRET, MemberNode, Members
 from tests.support.node import ROOT
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 TARBALL = "/tarballs/pine-1.0.0.tar"
 NAMES = ("hub1", "hub2", "hub3")
 ADMIN = {"HEXHUB_ADMIN_PASSWORD": "a good long password", "HEXHUB_ADMIN_EMAIL": "root@example.org"}

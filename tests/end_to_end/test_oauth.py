@@ -18,6 +18,8 @@ from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Response, RunningNode
 from tests.support.packages import tarball
 
+pytestmark = pytest.mark.subject("clients", "application")
+
 GLEAM = "877731e8-cb88-45e1-9b84-9214de7da421"
 MIX = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
 DEVICE = "urn:ietf:params:oauth:grant-type:device_code"

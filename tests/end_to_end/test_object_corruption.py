@@ -8,12 +8,16 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.end_to_end.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.hexhub.storage.decay import decay
 from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("storage")
 
 
 def stored(data: str, content: bytes) -> Path:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from aiohttp import ClientSession, CookieJar
 
 from tests.support import members
 from tests.support.real_provider import RealProvider, installed, sign_in_there
+
+pytestmark = pytest.mark.subject("cluster", "application")
 
 SCIM = "application/scim+json"
 USER = "urn:ietf:params:scim:schemas:core:2.0:User"

@@ -12,7 +12,7 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("setup"), pytest.mark.mix]
 
 
 @pytest.fixture(scope="module")

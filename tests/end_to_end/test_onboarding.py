@@ -21,6 +21,8 @@ from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 from tests.support.setup_page import block, with_options, without_installation
 
+pytestmark = pytest.mark.subject("setup")
+
 
 def copy(page, label):
     """The text of the one copy block whose label starts with `label`."""

@@ -9,6 +9,8 @@ from tests.support.members import start
 from tests.support.packages import tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 RELEASES = 100
 ATTEMPTS = 5
 

@@ -8,10 +8,14 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
+import pytest
+
 from tests.end_to_end.operations_pages import DOCS
 from tests.end_to_end.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.support.node import RunningNode
+
+pytestmark = pytest.mark.subject("operations")
 
 ELSEWHERE = ("hexhub import", "hexhub gen-config sys", "hexhub storage migration", "hexhub job")
 """Lines that other tests run: they need another registry, an installation that a service can run,

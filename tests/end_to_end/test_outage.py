@@ -19,6 +19,8 @@ from tests.ports import free_ports
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("operations", "mirror")
+
 OUTAGE_S = 60.0
 
 

@@ -15,6 +15,8 @@ from tests.support.members import start
 from tests.support.node import PASSWORD
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster", "operations")
+
 NAMES = ("oak", "elm", "ash")
 
 

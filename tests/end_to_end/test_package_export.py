@@ -18,7 +18,7 @@ from tests.support.node import ROOT, RunningNode, request
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("clients"), pytest.mark.mix]
 
 PAGE = (ROOT / "docs/operations/package-export.md").read_text()
 KEY = "0123456789abcdef" * 4
@@ -110,7 +110,7 @@ def test_nginx_requires_the_key_and_hides_the_record(export):
 
 
 @pytest.mark.parametrize("style", STYLES)
-@pytest.mark.parametrize("client", hex_clients.NAMES)
+@pytest.mark.parametrize("client", hex_clients.WITH_EXTRA)
 def test_mix_builds_and_reports_a_retirement(export, client, style, tmp_path):
     original = export.folder / style / "shop"
     project = shutil.copytree(original, tmp_path / "shop", ignore=shutil.ignore_patterns("deps"))
@@ -131,7 +131,7 @@ def test_mix_builds_and_reports_a_retirement(export, client, style, tmp_path):
     assert proxy.possible_leaks() == []
 
 
-@pytest.mark.parametrize("client", hex_clients.NAMES)
+@pytest.mark.parametrize("client", hex_clients.WITH_EXTRA)
 def test_the_organization_setup_still_fetches_public_packages(export, client, tmp_path):
     project = write_project(tmp_path, "shop", "1.0.0", '[{:leaf, "~> 1.0"}]')
     (project / "acme.pem").write_text(export.pem)
@@ -142,7 +142,7 @@ def test_the_organization_setup_still_fetches_public_packages(export, client, tm
     assert (project / "deps/leaf/mix.exs").exists()
 
 
-@pytest.mark.parametrize("client", ["oldest", "current"])
+@pytest.mark.parametrize("client", hex_clients.VERSIONS)
 def test_rebar3_builds(export, client, tmp_path):
     project, lock = (
         Rebar3Project(tmp_path, REBAR3_DEPS, [], client),

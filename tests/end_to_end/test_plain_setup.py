@@ -7,6 +7,8 @@ from tests.end_to_end.used_laptop import HUB, PERSONAL, Laptop, running_world
 from tests.support import setup_page
 from tests.support.source_registry import PEM
 
+pytestmark = pytest.mark.subject("setup")
+
 DEPS = '{:ex_core, "~> 1.0", repo: "acme"}, {:ex_open, "~> 1.0"}'
 TRUST = 'mix hex.repo set hexpm --public-key "$UPSTREAM_KEY"'
 """The stand-in cannot sign with hex.pm's key, so every new HEX_HOME needs this."""

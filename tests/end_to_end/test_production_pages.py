@@ -23,7 +23,10 @@ from tests.end_to_end.production_install import (
 )
 from tests.support.debian_machine import HOST, debian_machine
 
-pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
+pytestmark = [
+    pytest.mark.subject("operations", "storage"),
+    pytest.mark.timeout(900),
+]  # the fixtures install packages
 
 
 def assert_private_files(machine, *more):

@@ -8,6 +8,8 @@ from tests.end_to_end.device_flow import create_account
 from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
 from tests.support import setup_page
 
+pytestmark = pytest.mark.subject("setup")
+
 
 @pytest.fixture(scope="module")
 def world(tmp_path_factory):

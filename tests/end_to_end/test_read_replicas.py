@@ -14,6 +14,8 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.replica_cluster import Cluster, exchange, package
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster", "storage")
+
 RECOVER = ("cluster", "recover", "--discard-others")
 
 

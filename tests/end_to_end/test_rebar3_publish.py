@@ -12,6 +12,8 @@ from tests.end_to_end.terms import Term
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, rebar3_project, tarball
 
+pytestmark = pytest.mark.subject("clients")
+
 SIXTEEN_MIB = 16 * 1024 * 1024
 
 

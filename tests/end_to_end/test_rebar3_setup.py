@@ -5,9 +5,11 @@ import re
 import pytest
 
 from tests.end_to_end.setup_lab import fetched, packages, running_lab, selector
-from tests.support import setup_page
+from tests.support import matrix, setup_page
 from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import Registry
+
+pytestmark = pytest.mark.subject("setup")
 
 SETUP = "rebar3, Laptop: Run once"
 SAVED = "escript ~/.hexhub/*/hexhub-setup"
@@ -26,7 +28,11 @@ report(Name, State) ->
 
 
 @pytest.fixture(
-    scope="module", params=["oldest-true", "oldest-false", "current-true", "current-false"]
+    scope="module",
+    params=matrix.cases(
+        ["oldest-true", "oldest-false", "current-true", "current-false"],
+        routine=["current-true", "current-false"],
+    ),
 )
 def lab(request, tmp_path_factory):
     plugin = tarball("probe", "1.0.0", rebar3_project("probe", "1.0.0") | {"src/probe.erl": PLUGIN})

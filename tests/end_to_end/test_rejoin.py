@@ -1,8 +1,12 @@
 """Joining and leaving with shared storage, hub.yaml and an administrator from the environment."""
 
+import pytest
+
 from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster")
 
 
 def test_joining_transfers_storage_ownership_and_a_former_member_stays_blank(tmp_path):

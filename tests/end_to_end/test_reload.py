@@ -13,6 +13,8 @@ import pytest
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("operations")
+
 numbers = count()
 
 

@@ -13,6 +13,8 @@ from tests.support import members
 from tests.support.node import ROOT, run
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster", "operations")
+
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):

@@ -13,6 +13,8 @@ from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
+pytestmark = pytest.mark.subject("cluster", "operations")
+
 ENDLESS_COMPACTION = """
 import asyncio, cluster
 cluster.Node.compact = lambda node: asyncio.Event().wait()

@@ -8,10 +8,14 @@ import sys
 import tarfile
 from pathlib import Path
 
+import pytest
+
 from hexhub.clock import utc_now
 from tests.end_to_end import balancers
 from tests.support import members
 from tests.support.node import ROOT, run
+
+pytestmark = pytest.mark.subject("cluster", "operations")
 
 SIZE_MB = 300
 BUILD, LIST = "builds/elixir/v1.0.0.zip", "builds/elixir/builds.txt"

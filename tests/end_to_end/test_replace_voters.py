@@ -18,7 +18,7 @@ from tests.support.members import MemberNode
 from tests.support.packages import mix_project, tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("cluster"), pytest.mark.mix]
 
 PACKAGES, VERSIONS = 400, 10
 SETTINGS = {"HEXHUB_README_PICTURES": "false", "RATE_LIMITS": "false"}

@@ -11,6 +11,8 @@ from tests.support import members
 from tests.support.members import MemberNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 
 @pytest.mark.parametrize(("expiry", "volume"), [("24h", "empty"), ("3s", "retained")])
 def test_a_replica_rejoins_and_follows_a_missed_key_rotation(tmp_path, expiry, volume):

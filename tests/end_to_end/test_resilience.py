@@ -24,6 +24,8 @@ from tests.support.node import ROOT, RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("operations")
+
 LARGE = 6 << 20
 
 

@@ -7,7 +7,7 @@ import pytest
 from hexhub.domain.catalog.resolver import Candidate, Resolver
 from tests.end_to_end.mix import Mix
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 
 SOLVE = """
 defmodule Listed do

@@ -23,6 +23,8 @@ from tests.support.node import ROOT, RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("storage")
+
 OTHER_SECRET = "another secret, of the hub that the backup comes to"
 NAMES = [f"package_{number}" for number in range(6)]
 

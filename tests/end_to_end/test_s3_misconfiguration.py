@@ -9,6 +9,8 @@ from tests.hexhub.packages import package
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("storage")
+
 
 @pytest.fixture(scope="module")
 def minio(tmp_path_factory):

@@ -26,6 +26,8 @@ from tests.support.members import SECRET, MemberNode
 from tests.support.node import ROOT
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("operations")
+
 PAGE = "operations/secret-rotation.md"
 (SINGLE,) = manual.blocks(PAGE, "Rotate the root secret")
 GENERATE, MEMBER = manual.blocks(PAGE, "Rotate the root secret of a cluster")

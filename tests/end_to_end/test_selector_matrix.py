@@ -5,9 +5,12 @@ docs/reference/clients.md lists the situations in which a selector does not appl
 
 import pytest
 
+from tests.end_to_end import hex_clients
 from tests.end_to_end.setup_lab import fetched, replace_in
 from tests.end_to_end.used_laptop import HEXPM, HUB, PERSONAL, SAVED, STRAY, Laptop, running_world
 from tests.support.packages import mix_project, tarball
+
+pytestmark = pytest.mark.subject("setup")
 
 PUBLISH = "mix hex.publish package --organization acme --yes"
 DEPS = '{:ex_core, "~> 1.0", organization: "acme"}, {:ex_open, "~> 1.0"}'
@@ -15,7 +18,7 @@ EDITOR = """elixir -e 'Mix.start(); Mix.Local.append_archives(); {}
 Mix.Project.in_project(:shop, ".", fn _ -> Enum.each(~w(deps.get loadconfig), &Mix.Task.run/1) end)'"""
 
 
-@pytest.fixture(scope="module", params=["oldest", "current"])
+@pytest.fixture(scope="module", params=hex_clients.VERSIONS)
 def world(request, tmp_path_factory):
     with running_world(tmp_path_factory.mktemp("world"), request.param) as world:
         yield world
@@ -32,8 +35,8 @@ def bare(world, tmp_path):
 
 @pytest.fixture
 def ready(bare):
-    bare.enter(".").set_up()
-    return bare.enter("shop")
+    bare.copy_profile()
+    return bare
 
 
 def assert_fetches(laptop, script):

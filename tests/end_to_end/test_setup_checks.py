@@ -7,13 +7,16 @@ import threading
 import pytest
 
 from hexhub.snippets import setup_script
+from tests.end_to_end import hex_clients
 from tests.end_to_end.setup_lab import replace_in
 from tests.end_to_end.used_laptop import HUB, SAVED, SECOND, Laptop, running_world
 from tests.hexhub.http import certificates
 from tests.support import setup_page
 
+pytestmark = pytest.mark.subject("setup")
 
-@pytest.fixture(scope="module", params=["oldest", "current"])
+
+@pytest.fixture(scope="module", params=hex_clients.VERSIONS)
 def world(request, tmp_path_factory):
     with running_world(tmp_path_factory.mktemp("world"), request.param) as world:
         yield world
@@ -79,8 +82,8 @@ def test_unknown_output_of_hex_neither_stops_a_job_nor_passes(world, laptop):
 
 
 def test_a_blocked_private_dependency_fails(world, laptop):
-    laptop.run("rm rebar.config")
-    laptop.set_up()
+    laptop.copy_profile("work")
+    laptop.run("rm rebar.config rebar.config.script")
     world.hubs[HUB].command("rules", "deny", "ex_core", "--repository", "acme")
     try:
         assert_both_fail(laptop, "is blocked")
@@ -106,8 +109,8 @@ def test_a_new_clone_is_offered_the_ca_for_a_locked_rebar3_dependency(laptop, to
 
 
 def test_a_project_that_mix_cannot_fetch_fails(laptop):
-    laptop.run("rm rebar.config")
-    laptop.set_up()
+    laptop.copy_profile("work")
+    laptop.run("rm rebar.config rebar.config.script")
     for old, new, message in (
         ('repo: "acme"', 'repo: "oban"', 'Unknown repository "oban"'),
         (":ex_core", ":ex_cora", "that your API key can fetch it"),
@@ -150,14 +153,14 @@ def test_a_project_with_its_own_loadconfig_alias_is_checked(laptop):
 
 
 def test_the_setup_does_not_mark_a_public_library_as_private(laptop):
-    laptop.set_up()
+    laptop.copy_profile("work")
     laptop.add_project("native", "", "")
     assert "is a public package" in laptop.run(f"{SAVED} --yes --no-install")
     assert "organization" not in (laptop.directory / "mix.exs").read_text()
 
 
 def test_a_rebar3_organization_that_the_key_lacks_fails(laptop):
-    laptop.set_up()
+    laptop.copy_profile("work")
     replace_in(laptop.directory / "rebar.config", "[#", '[#{name => <<"hexpm:zeta">>}, #')
     assert_both_fail(laptop, "lists hexpm:zeta")
 

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from tests.end_to_end import hex_clients
 from tests.end_to_end.setup_lab import replace_in, selector
 from tests.end_to_end.used_laptop import (
     FETCH,
@@ -21,10 +22,12 @@ from tests.support import setup_page
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM
 
+pytestmark = pytest.mark.subject("setup")
+
 LAPTOP = "mix, Laptop: Run once"
 
 
-@pytest.fixture(scope="module", params=["oldest", "current"])
+@pytest.fixture(scope="module", params=hex_clients.VERSIONS)
 def world(request, tmp_path_factory):
     with running_world(tmp_path_factory.mktemp("world"), request.param) as world:
         yield world
@@ -256,7 +259,7 @@ def test_a_selector_has_no_effect_in_a_dependency(world, laptop):
 
 
 def test_a_redirected_profile_stops_the_build(laptop):
-    laptop.set_up()
+    laptop.copy_profile("work")
     for change in ("hex.repo remove hexpm", "hex.config trusted_mirror_url https://repo.hex.pm"):
         laptop.run(f"mix {change}")
         assert (SAVED in laptop.fetch("mix")[0].text, laptop.requests) == (True, [])
@@ -352,7 +355,7 @@ LAYOUTS = {
 
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_the_status_fails_until_every_directory_of_a_project_uses_the_hub(laptop, layout):
-    laptop.enter(".").set_up()
+    laptop.copy_profile()
     for name, text in LAYOUTS[layout].items():
         laptop.write(f"project/{name}", text)
     if "=" in layout:
@@ -406,7 +409,7 @@ def test_a_config_path_that_depends_on_the_environment_never_passes(laptop, opti
 
 
 def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):
-    laptop.enter(".").set_up()
+    laptop.copy_profile()
     for term, is_private in {
         "{profiles, [{test, [{deps, [erl_core]}]}]}": True,
         '{plugins, [{erl_core, "1.0.0"}]}': True,

@@ -8,7 +8,7 @@ from tests.end_to_end.mix import mix_home
 from tests.end_to_end.rebar3 import require_rebar3
 from tests.support.setup_page import with_options
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("setup"), pytest.mark.mix]
 
 SETUP = "escript ~/.hexhub/*/hexhub-setup --no-install"
 ENTRY = b'{repos, [#{name => <<"hexpm:acme">>}]}'

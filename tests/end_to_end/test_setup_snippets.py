@@ -26,7 +26,7 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("setup"), pytest.mark.mix]
 
 COMMANDS = ("mix ", "curl ", "export ", "HEX_")
 PUBLIC = "?repository=hexpm"

@@ -16,6 +16,8 @@ from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("clients")
+
 
 def publish(node, key, name, version, organization=None):
     node.must_publish(tarball(name, version, rebar3_project(name, version, [])), key, organization)

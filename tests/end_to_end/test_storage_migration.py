@@ -6,6 +6,8 @@ import shlex
 import threading
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end import balancers
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import Traffic, package, sha256
@@ -13,6 +15,8 @@ from tests.support import members
 from tests.support.node import ROOT
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("storage")
 
 
 def documented_commands(target):

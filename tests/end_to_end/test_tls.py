@@ -21,6 +21,8 @@ from tests.ports import free_ports
 from tests.support.node import ROOT, run
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("operations")
+
 
 def presented(context: ssl.SSLContext, tmp_path: Path) -> bytes:
     """The certificate that a client is shown by this context."""

@@ -16,7 +16,7 @@ from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 from tests.support.setup_page import without_installation
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("clients", "application"), pytest.mark.mix]
 
 
 @pytest.fixture(autouse=True)

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.end_to_end.rebar3_hex import Rebar3Hex
 from tests.support import members
 from tests.support.issuer import issuing_beside
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
+
+pytestmark = pytest.mark.subject("cluster", "application")
 
 HUB = "https://hub.example.org"
 TOKEN = "/api/trusted-publishing/token"

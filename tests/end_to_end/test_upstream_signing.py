@@ -22,6 +22,8 @@ from tests.support.polling import until
 from tests.support.shared_clock import WAKE_INTERVAL_S, SharedClock
 from tests.support.verifying_client import Rejected, VerifyingClient
 
+pytestmark = pytest.mark.subject("mirror")
+
 SETTING = "HEXHUB_UPSTREAM_VERIFY"
 LIFETIME = timedelta(minutes=15)
 """Shorter than the time for which the lists confirm an entry without a header."""

@@ -17,7 +17,7 @@ from tests.support.packages import Requirement
 from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 
 DEPENDENCIES = (
     '[{:oban_pro, "~> 1.0", repo: "oban"}, {:billing, "~> 1.0", organization: "globex"},'

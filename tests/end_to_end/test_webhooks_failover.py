@@ -5,9 +5,13 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from tests.support import members
 from tests.support.packages import tarball
 from tests.support.receiver import Receiver, receiver
+
+pytestmark = pytest.mark.subject("cluster", "application")
 
 
 def publish(node: members.MemberNode, key: str, version: str) -> None:

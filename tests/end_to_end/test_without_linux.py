@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
+
+pytestmark = pytest.mark.subject("operations")
 
 ONLY_LINUX = {
     # First, because importing `socket` chooses asyncio's selector.

@@ -13,6 +13,8 @@ from tests.support.members import PATIENT, MemberNode, Members, start
 from tests.support.node import PASSWORD
 from tests.support.polling import until
 
+pytestmark = pytest.mark.subject("cluster")
+
 FETCHED = "/repos/acme/tarballs/inner-1.0.0.tar"
 UNKNOWN = "0123456789abcdef" * 2
 

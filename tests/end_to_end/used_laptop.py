@@ -5,6 +5,8 @@ import shutil
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
+from functools import cached_property
+from pathlib import Path
 
 from hexhub.http import negotiation
 from tests.end_to_end import hex_clients, rebar3
@@ -61,6 +63,7 @@ def add_namesakes(public):
 class World:
     def __init__(self, stack, folder, version):
         self.version, self.registry = version, hexpm_registry()
+        self._folder = folder
         (folder / "hexpm.pem").write_bytes(PEM)
         settings = mirroring(stack.enter_context(self.registry.serve()), folder / "hexpm.pem")
         self.hubs, self.secrets = {}, {HUB: set(), SECOND: set()}
@@ -81,6 +84,13 @@ class World:
         self.browser = Person(self.hubs[HUB])
         self.browser.sign_in("mara", PASSWORD)
         self.page = self.browser.get("/setup").body.decode()
+
+    @cached_property
+    def prepared_laptop(self):
+        """A laptop on which the setup ran in the work project."""
+        laptop = Laptop(self, self._folder / "prepared")
+        laptop.set_up()
+        return laptop
 
     @contextmanager
     def restarted(self, **settings):
@@ -246,6 +256,16 @@ class Laptop(Machine):
         """Run the displayed command in the current project, and accept the offered lines."""
         block = self.world.block("mix, Laptop: Run once", host)
         return self.run(f"export HUB_KEY={key or self.world.key(host)}\n({block}) <<< y")
+
+    def copy_profile(self, *projects):
+        """Copy the result of a setup, for a test whose subject is a later command."""
+        source = self.world.prepared_laptop.home
+        for name in (".hexhub", *projects):
+            shutil.copytree(source / name, self.home / name, dirs_exist_ok=True)
+        for file in filter(Path.is_file, self.profile.rglob("*")):
+            file.write_bytes(
+                file.read_bytes().replace(bytes(source.parent), bytes(self.home.parent))
+            )
 
     def sign_in(self, script, decision="approve"):
         """Run a command that waits for the browser, and return its exit code and output."""

@@ -5,10 +5,12 @@ import shutil
 
 import pytest
 
-from tests.ci.selection import PARTS
 from tests.scripts.checkout import PYTHON, SOURCE, Checkout
 
 CHECKS = ["ruff format", "djangofmt", "ruff check", "mypy", "lint-imports"]
+DEFAULT = "test.sh --python 3.14"
+EXTENDED = "test.sh --python 3.11 --extended"
+GATE = "test.sh --python 3.11 --gate"
 STAND_IN = """#!/bin/bash
 call="${0##*/}${*:+ $*}"
 echo "CI=$CI $call"
@@ -33,13 +35,13 @@ def run(checkout, *arguments, **variables):
     return code, re.findall(r"^CI=true (.*)", output, re.M), errors
 
 
-def part(name):
-    return f"test.sh --release --selection=.ci/parts/{name}.txt"
+def shard(number, tier="--release"):
+    return f"test.sh --python 3.11 {tier} --shard {number}/6"
 
 
 def test_the_gate_runs_the_checks_and_its_tests_in_a_new_environment(checkout):
     code, calls, _ = run(checkout, CI="1")
-    assert (code, calls[5:]) == (0, ["test.sh", "test.sh --extended", "test.sh --gate"])
+    assert (code, calls[5:]) == (0, [DEFAULT, EXTENDED, GATE])
     assert all(map(str.startswith, calls, CHECKS))
     assert not (checkout.root / ".venv/undeclared").exists()
 
@@ -49,30 +51,32 @@ def test_the_gate_runs_the_checks_and_its_tests_in_a_new_environment(checkout):
     [
         *(f"{each}*" for each in CHECKS),
         "*--collect-only*",
-        "test.sh",
-        "test.sh --extended",
-        "test.sh --gate",
+        DEFAULT,
+        EXTENDED,
+        GATE,
     ],
 )
 def test_any_failure_fails_the_gate(checkout, failing):
     code, calls, errors = run(checkout, FAILS=failing)
     assert (code, "FAILED" in errors) == (1, True)
-    assert ("test.sh --gate" in calls) == (failing == "test.sh --gate")
+    assert (GATE in calls) == (failing == GATE)
 
 
-def test_the_full_run_continues_after_a_failed_part_and_names_it(checkout):
-    code, calls, errors = run(checkout, "--full", FAILS=part("clients"))
-    assert (code, calls[5:]) == (1, ["test.sh", "test.sh --extended", *map(part, PARTS)])
-    assert re.findall(r"(\S+) FAILED", errors) == ["clients"]
+def test_the_full_run_continues_after_a_failed_stage_and_names_it(checkout):
+    code, calls, errors = run(checkout, "--full", FAILS=shard(2))
+    defaults = [f"test.sh --python 3.{minor}" for minor in (11, 12, 13, 14)]
+    assert (code, calls[5:]) == (1, [*defaults, EXTENDED, *map(shard, range(1, 7))])
+    assert re.findall(r"(\S+) FAILED", errors) == ["shard-2"]
 
 
-def test_only_the_named_parts_run(checkout):
-    assert run(checkout, "--full", "upgrade", "setup")[:2] == (0, [part("upgrade"), part("setup")])
+@pytest.mark.parametrize(("mode", "tier"), [("--full", "--release"), ("--complete", "--complete")])
+def test_only_the_named_stages_run(checkout, mode, tier):
+    assert run(checkout, mode, "shard-5", "extended")[:2] == (0, [shard(5, tier), EXTENDED])
 
 
-@pytest.mark.parametrize("arguments", [["upgrade"], ["--full", "setup", "typo"], ["--full", ""]])
-def test_an_unknown_argument_lists_the_parts_and_changes_nothing(checkout, arguments):
+@pytest.mark.parametrize("arguments", [["checks"], ["--full", "checks", "shard-7"], ["--full", ""]])
+def test_an_unknown_argument_lists_the_stages_and_changes_nothing(checkout, arguments):
     code, calls, errors = run(checkout, *arguments)
     assert (code, calls) == (2, [])
-    assert f"parts: default {' '.join(PARTS)}\n" in errors
+    assert "stages: checks default-3.11 " in errors
     assert (checkout.root / ".venv/undeclared").exists()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests import programs, tiers
-from tests.scripts.checkout import Checkout
+from tests.scripts.checkout import PYTHON, Checkout
 
 BROWSER = "chromium-headless-shell"
 RAN = "pytest ran:-m pytest -n 4 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
@@ -38,6 +38,29 @@ def test_the_long_run_selects_every_marker(checkout: Checkout) -> None:
 
 def test_the_extended_run_selects_its_tier(checkout):
     assert checkout.run("test.sh", "--extended")[1] == f"{RAN} -m {tiers.EXTENDED}\n"
+
+
+def test_the_complete_run_includes_the_matrices(checkout):
+    assert checkout.run("test.sh", "--complete")[1] == f"{RAN} -m {tiers.COMPLETE}\n"
+
+
+def test_another_python_gets_a_separate_environment(checkout):
+    script = PYTHON.replace(" in\n", ' in\n  *"%d.%d"*) echo 3.19 ;;\n', 1)
+    script = script.replace(".venv/bin", ".venv/python-3.19/bin").replace("pytest ran", "$0 ran")
+    checkout.put_on_path("python3.19", script)
+    for _ in range(2):
+        code, output, errors = checkout.run("test.sh", "--python", "3.19")
+        assert (code, "/.venv/python-3.19/bin/python ran" in output) == (0, True), errors
+    assert "Installing HexHub" not in errors
+    assert checkout.run("test.sh")[1] == f"{RAN}\n"
+
+
+@pytest.mark.parametrize(
+    ("version", "message"), [("3.19", "Put python3.19 or micromamba"), ("-x", "needs a version")]
+)
+def test_a_missing_python_is_not_replaced_by_another(checkout, version, message):
+    code, output, errors = checkout.run("test.sh", "--python", version)
+    assert (code, output, message in errors) == (1, "", True)
 
 
 def test_dev_dependencies_are_installed_once_and_reused_by_nodes(checkout: Checkout) -> None:
@@ -91,7 +114,7 @@ def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
 def test_release_and_coverage_options_combine(checkout):
     _, output, _ = checkout.run("test.sh", "--cov", "--release", "-x")
     assert "--cov-branch" in output
-    assert output.endswith(" -m (release or hypothesis) and not long -x\n")
+    assert output.endswith(f" -m {tiers.RELEASE} -x\n")
 
 
 def test_installed_hex_clients_are_reported_and_not_installed_again(checkout, tmp_path):

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from tests.programs import skip_or_fail
-from tests.support import nursery, run_directory
+from tests.support import matrix, nursery, run_directory
 from tests.support.node import ROOT
 
 V0_1_0_INITIAL = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
@@ -52,11 +52,16 @@ def label(commit):
     return {V0_1_0_INITIAL: "first", PREVIOUS: "previous"}.get(commit, VERSIONS[commit])
 
 
+def cases(commits):
+    """Parameters for these releases. The routine run has the oldest one and the previous one."""
+    return matrix.cases(commits, routine=[min(commits, key=ALL.index), PREVIOUS])
+
+
 def previous_and(*older):
     """Run a test with each of these commits as `release`, and with every release after them."""
     later = ALL[max(map(ALL.index, older or [PREVIOUS])) :]
     return pytest.mark.parametrize(
-        "release", list(dict.fromkeys([PREVIOUS, *older, *later])), ids=label
+        "release", cases(dict.fromkeys([PREVIOUS, *older, *later])), ids=label
     )
 
 

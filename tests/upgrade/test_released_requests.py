@@ -95,7 +95,7 @@ def admin_api(folder, code):
         node.stop()
 
 
-@pytest.mark.parametrize("release", WITH_ADMIN_API, ids=releases.label)
+@pytest.mark.parametrize("release", releases.cases(WITH_ADMIN_API), ids=releases.label)
 def test_null_and_empty_optional_values_are_still_accepted(tmp_path, release):
     accepted, refused, unique = set(), {}, count()
     with (

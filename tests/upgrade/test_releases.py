@@ -27,15 +27,21 @@ def test_a_release_has_saved_data(release):
     assert archive_of(release).exists()
 
 
-def parametrized_releases(test):
+def routine_releases(test):
     marks = [mark for mark in getattr(test, "pytestmark", ()) if mark.name == "parametrize"]
-    return [commit for mark in marks if mark.args[0] == "release" for commit in mark.args[1]]
+    return [
+        case.values[0]
+        for mark in marks
+        if mark.args[0] == "release"
+        for case in mark.args[1]
+        if not case.marks
+    ]
 
 
 @pytest.mark.parametrize("module", sorted(file.stem for file in HERE.glob("test_mixed_*.py")))
 def test_every_mixed_cluster_test_runs_the_previous_release(module):
     for name, test in vars(importlib.import_module(f"tests.upgrade.{module}")).items():
         if name.startswith("test_"):
-            assert releases.PREVIOUS in parametrized_releases(test), (
+            assert releases.PREVIOUS in routine_releases(test), (
                 f"decorate {name} with releases.previous_and"
             )

@@ -53,7 +53,7 @@ def offline_mirror(saved):
     return mirror_settings(f"http://127.0.0.1:{free_port()}", saved / "upstream.pem") | OFFLINE
 
 
-@pytest.mark.parametrize("commit", RELEASES, ids=releases.label)
+@pytest.mark.parametrize("commit", releases.cases(RELEASES), ids=releases.label)
 def test_exports_work_on_a_new_hub(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     with running(tmp_path, offline_mirror(saved)) as node:
@@ -73,7 +73,7 @@ def test_exports_work_on_a_new_hub(commit, tmp_path):
             assert yaml.safe_load(node.command("export")) == expected
 
 
-@pytest.mark.parametrize("commit", WITH_CONFIGURATION, ids=releases.label)
+@pytest.mark.parametrize("commit", releases.cases(WITH_CONFIGURATION), ids=releases.label)
 def test_an_attestation_and_hub_yaml_match_the_upgraded_hub(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     (saved / "core.tar").write_bytes(package("core"))
@@ -87,7 +87,7 @@ def test_an_attestation_and_hub_yaml_match_the_upgraded_hub(commit, tmp_path):
         assert "saved attestation: signed by the current key" in printed
 
 
-@pytest.mark.parametrize("commit", SINCE_0_7, ids=releases.label)
+@pytest.mark.parametrize("commit", releases.cases(SINCE_0_7), ids=releases.label)
 def test_a_package_export_is_imported_with_its_facts(commit, tmp_path):
     folder = saved_by(commit, tmp_path) / "packages/repos/acme"
     with running(tmp_path, {"HEXHUB_README_PICTURES": "false"}) as node:
@@ -150,7 +150,7 @@ def restore(saved):
 
 
 @pytest.mark.parametrize("origin", ["data directory", "backup"])
-@pytest.mark.parametrize("commit", SINCE_0_4, ids=releases.label)
+@pytest.mark.parametrize("commit", releases.cases(SINCE_0_4), ids=releases.label)
 def test_mirror_state_survives_an_upgrade(commit, origin, tmp_path):
     saved = saved_by(commit, tmp_path)
     if origin == "backup":
@@ -171,7 +171,7 @@ def test_mirror_state_survives_an_upgrade(commit, origin, tmp_path):
         assert statuses == [404, 503]
 
 
-@pytest.mark.parametrize("commit", SINCE_0_4, ids=releases.label)
+@pytest.mark.parametrize("commit", releases.cases(SINCE_0_4), ids=releases.label)
 def test_a_format_2_mirror_export_is_imported(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     with tarfile.open(saved / "mirror-2.tar") as export:

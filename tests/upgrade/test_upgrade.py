@@ -205,13 +205,11 @@ def base(request: pytest.FixtureRequest) -> Path:
 
 def bases(*in_ci: str) -> pytest.MarkDecorator:
     """Run a test from every earlier release. Those not named are in the `long` tier."""
-    params = [
-        pytest.param(
-            commit, id=releases.label(commit), marks=() if commit in in_ci else pytest.mark.long
-        )
-        for commit in releases.ALL
+    others = [
+        pytest.param(each, marks=pytest.mark.long) for each in releases.ALL if each not in in_ci
     ]
-    return pytest.mark.parametrize("base", params, indirect=True)
+    params = [*others, *releases.cases(in_ci)]
+    return pytest.mark.parametrize("base", params, indirect=True, ids=releases.label)
 
 
 @bases(*releases.ALL)

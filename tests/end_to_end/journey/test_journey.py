@@ -7,6 +7,7 @@ import pytest
 from tests.end_to_end.journey import projects, steps, unexpected_warnings, week
 from tests.end_to_end.journey.deployment import NEWEST_PROXIES, SYSTEM_PROXIES
 from tests.end_to_end.setup_lab import replace_in
+from tests.support import matrix
 
 pytestmark = pytest.mark.timeout(900)
 WEEK_PROXY, *OTHER_PROXIES = SYSTEM_PROXIES + NEWEST_PROXIES
@@ -85,7 +86,7 @@ def test_an_ordinary_week_prints_no_warning(hub, admin, window, setup):
     assert unexpected_warnings.find(hub) == []
 
 
-@pytest.mark.parametrize("hub", OTHER_PROXIES, indirect=True)
+@pytest.mark.parametrize("hub", matrix.cases(OTHER_PROXIES, routine=NEWEST_PROXIES), indirect=True)
 def test_a_team_publishes_builds_and_reads_the_docs(hub, admin, window):
     spend_first_day(hub, admin, window(), "profile")
 

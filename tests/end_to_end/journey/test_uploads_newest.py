@@ -6,6 +6,7 @@ from tests.end_to_end.journey import steps
 from tests.end_to_end.journey.deployment import NEWEST_PROXIES
 
 
+@pytest.mark.matrix
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("hub", NEWEST_PROXIES, indirect=True)
 def test_each_of_twenty_publishes_sends_its_body_once(hub, admin):

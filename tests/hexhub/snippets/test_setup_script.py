@@ -26,7 +26,7 @@ PIN, ALIAS = f'api_url: "{URL}/api"', f'"deps.get": [{setup_script.LOAD_SELECTOR
 REPOS = '{repos, [#{name => <<"hexpm:acme">>}]}'
 
 
-@pytest.fixture(params=["oldest", "current"])
+@pytest.fixture(params=hex_clients.VERSIONS)
 def machine(request, tmp_path):
     home = hex_clients.require(request.param).home
     path = f"{home / 'bin'}:{rebar3.path_with(request.param)}"

@@ -192,7 +192,7 @@ async def install(world, version, project):
 
 @pytest.mark.release
 @pytest.mark.mix
-@pytest.mark.parametrize("version", ["oldest", "current"])
+@pytest.mark.parametrize("version", hex_clients.VERSIONS)
 async def test_the_nif_of_a_git_dependency_is_installed_without_its_origin(world, version):
     files = {"elixir/checksum-Elixir.Fast.exs": CHECKSUMS, "elixir/lib/fast.ex": b"# code\n"}
     commit = world.origin.repository("acme/fast").commit(files)
