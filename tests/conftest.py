@@ -8,6 +8,7 @@ import os
 from collections.abc import Generator
 
 import pytest
+from hypothesis import given, strategies
 
 from tests import iris
 from tests.cluster.chaos.nets import may_make_namespaces
@@ -78,6 +79,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 def pytest_collection_finish() -> None:
     """Thousands of tests and modules stay until the end: the collector need not look at them again."""
+    # On its first use, Hypothesis checks that something refers to its random number generator.
+    # `gc.get_referrers` omits frozen objects, which on Python 3.14 include that referrer.
+    given(strategies.none())(lambda _: None)()
     gc.collect()
     gc.freeze()
 
