@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Coroutine, Hashable
 from typing import Any, Generic, TypeVar
 
+from hexhub.runtime.shielding import shield
+
 T = TypeVar("T")
 
 
@@ -17,7 +19,7 @@ class SingleFlight(Generic[T]):
 
     async def run(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Return the result of the running operation for `key`, or start `work`."""
-        return await asyncio.shield(self.start(key, work))
+        return await shield(self.start(key, work))
 
     def start(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
         """Return the running task for `key`, or a new task for `work`."""

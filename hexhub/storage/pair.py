@@ -9,6 +9,7 @@ from typing import Literal, TypeAlias
 import structlog
 
 from hexhub.errors import HubError, Unavailable
+from hexhub.runtime.shielding import shield
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.spool import Spool
@@ -59,7 +60,7 @@ class StoragePair:
         if self.second is None:
             if self._opening is None or self._opening.done():
                 self._opening = asyncio.create_task(self._open())
-            await asyncio.shield(self._opening)
+            await shield(self._opening)
         return self.second
 
     async def prepare_second(self) -> None:

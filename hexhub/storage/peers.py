@@ -30,6 +30,7 @@ from cluster import ClusterError, Member, NoQuorum
 from hexhub.clock import Clock
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.formats.crypto.checksum import sha256
+from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
@@ -382,7 +383,7 @@ class PeerStorage:
     async def _fetch_for_read(self, checksum: bytes, error: HubError) -> bytes | None:
         try:
             async with asyncio.timeout(self._timings.object_fetch_wait_s):
-                return await asyncio.shield(self._fetch_once(checksum))
+                return await shield(self._fetch_once(checksum))
         except NotFound:
             raise error from None
         except StorageFull:  # a load balancer retries a 503 on another node
@@ -392,7 +393,7 @@ class PeerStorage:
 
     async def fetch(self, checksum: bytes) -> None:
         """Fetch an object from any peer. Raises NotFound if none has it, StorageFull."""
-        if await asyncio.shield(self._fetch_once(checksum)) is not None:
+        if await shield(self._fetch_once(checksum)) is not None:
             raise StorageFull("no disk space is left to store the object")
 
     def _fetch_once(self, checksum: bytes) -> asyncio.Task[bytes | None]:

@@ -57,6 +57,7 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
+from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.memory import SmallBlobs
@@ -304,7 +305,7 @@ class FileCache:
             if policy.removed is not None:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(2 * wait_s):  # for each of the two lists
-                        if await asyncio.shield(self._confirm_removal(row, policy.removed, error)):
+                        if await shield(self._confirm_removal(row, policy.removed, error)):
                             raise
             unconfirmed = policy.removed is not None or policy.is_list
             return CacheResult(row, "stale", self.freshness.age(row), failed=unconfirmed)

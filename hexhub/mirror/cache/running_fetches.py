@@ -15,6 +15,7 @@ from hexhub.mirror.cache.policies import (
     COLD_WAIT_S,
 )
 from hexhub.mirror.client.progress import Progress
+from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
 
 
@@ -73,6 +74,6 @@ async def wait_for(fetch: Fetch, wait_s: float, slow_wait_s: float) -> CachedFil
     async with progress.timeout(left_s, idle_s=wait_s, max_s=slow_wait_s) as wait:
         fetch.waits.add(wait)
         try:
-            return await asyncio.shield(fetch.outcome)
+            return await shield(fetch.outcome)
         finally:
             fetch.waits.remove(wait)

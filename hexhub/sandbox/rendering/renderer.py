@@ -10,6 +10,7 @@ import msgspec.msgpack
 import structlog
 from cachetools import LRUCache
 
+from hexhub.runtime.shielding import shield
 from hexhub.sandbox.pool import WorkerPool
 from hexhub.sandbox.worker import CpuStarvation, TaskTimeout, WorkerUnavailable
 from hexhub.timings import Timings
@@ -74,7 +75,7 @@ class Renderer:
         wait_s = self._timings.render_wait_s if max_wait_s is None else max_wait_s
         try:
             async with asyncio.timeout(wait_s):
-                await asyncio.shield(task)
+                await shield(task)
         except TimeoutError:
             raise RenderPending("this is still being rendered") from None
         return self._cached_result(key)

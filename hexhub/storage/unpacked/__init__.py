@@ -19,6 +19,7 @@ from typing import Literal, TypeAlias, get_args
 from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
+from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
@@ -87,7 +88,7 @@ class PackCache:
             raise NotFound(problem)
         try:
             async with asyncio.timeout(max_wait_s):
-                return await asyncio.shield(self.start_unpacking(kind, checksum))
+                return await shield(self.start_unpacking(kind, checksum))
         except TimeoutError:
             raise Unavailable("The files are still being unpacked.") from None
 

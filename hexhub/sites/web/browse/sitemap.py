@@ -20,6 +20,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
+from hexhub.runtime.shielding import shield
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
@@ -51,7 +52,7 @@ async def sitemap(call: Call) -> StreamResponse:
     if making is None:
         # All clients share one task, shielded so that a disconnect does not cancel it.
         making = cache[key] = asyncio.ensure_future(_parts(call.hub.url, found))
-    parts: list[Part] = await asyncio.shield(making)
+    parts: list[Part] = await shield(making)
     number = pages.page_number(call, "part") if "part" in call.query else 0
     if number >= len(parts):
         raise NotFound
