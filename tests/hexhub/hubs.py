@@ -317,6 +317,8 @@ async def running(
         "SECRET_SCAN": "off",  # it starts a process for each hub
         "WORKERS": "2" if face == "readers" else "1",
     } | {name.upper(): value for name, value in settings.items()}
+    if environ["UPSTREAM_ENABLED"] == "true":
+        environ.setdefault("HEXHUB_UPSTREAM_WAIT", "30000")  # a busy machine is not an outage
     loaded = config.load(environ, checkout=folder)
     clock, metrics = ManualClock(), Metrics()
     faults: list[str] = []

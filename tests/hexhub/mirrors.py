@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +39,11 @@ class Pair:
         assert response.status in (200, 201), response.body
         return body
 
+    def shorten_wait(self) -> None:
+        """Wait only a second for an upstream that the test makes unresponsive."""
+        client = self.hub.hub.mirror.upstream
+        client.adjust(replace(client.settings, wait_s=1))
+
     async def get(self, path: str, **headers: str) -> hubs.Response:
         """Ask the mirror, as anybody."""
         return await self.hub.nobody.get(path, **headers)
@@ -48,7 +53,7 @@ class Pair:
 async def mirroring(
     folder: Path, keys: tuple[Path, Path], *, use_cache: bool = False, **settings: str
 ) -> AsyncIterator[Pair]:
-    """A mirror with these settings; impatient, so that tests need not be patient.
+    """A mirror with these settings, and without pauses between its retries.
 
     The response cache is disabled unless `use_cache` is set.
     """
@@ -75,7 +80,6 @@ def mirror_settings(between: Faults, keys: tuple[Path, Path]) -> dict[str, Any]:
         "upstream_builds_url": between.url,
         "upstream_public_key_file": str(keys[1]),
         "upstream_retry_delay": "1",
-        "hexhub_upstream_wait": "1000",
     }
 
 

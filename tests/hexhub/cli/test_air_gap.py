@@ -86,7 +86,7 @@ async def world(tmp_path, upstream_keys):
             hubs.running(tmp_path / "upstream", signing_key_file=str(upstream_keys[0]))
         )
         between = await stack.enter_async_context(faults.fault_proxy(upstream.url))
-        settings = mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"}
+        settings = mirror_settings(between, upstream_keys)
         yield World(tmp_path, stack, upstream, await upstream.user("author"), between, settings)
 
 

@@ -104,7 +104,6 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
         for name in ("pine", "oak"):
             await author.publish(package(name))
         settings = mirrors.mirror_settings(upstream, (None, pem))
-        settings["hexhub_upstream_wait"] = "30000"
         async with hubs.running(tmp_path / "hub", **settings) as hub:
             payload(await hub.nobody.get("/packages/pine"), OLD)
             await rotate(upstream, new)
@@ -141,7 +140,6 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
     async with hubs.running(tmp_path / "upstream") as upstream:
         await (await upstream.user("author")).publish(package("oak"))
         settings = mirrors.mirror_settings(upstream, (None, pem))
-        settings["hexhub_upstream_wait"] = "30000"
         for key in (OLD, new):
             pem.write_bytes(signing_key.public_key_pem(key))
             if key is new:

@@ -8,6 +8,7 @@ from hexhub.http import server
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.raw import wire
 from tests.hexhub.shared_hub import hub as hub, mara as mara
+from tests.support.loop_time import virtual_loop_time
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -41,15 +42,13 @@ async def test_slowly_sent_request_headers_time_out(
             pytest.fail("the hub went on listening")
 
 
-async def test_the_header_timeout_does_not_close_a_keep_alive_connection(
-    hub: TestHub, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(server, "HEAD_S", 0.1)
+async def test_the_header_timeout_does_not_close_a_keep_alive_connection(hub: TestHub) -> None:
     for path in ("/names", "/api"):
         async with wire(hub.url) as connection:
             connection.head("GET", path)
             assert (await connection.read_response()).status == 200
-            assert await connection.silent(0.3)
+            with virtual_loop_time():
+                assert await connection.silent(server.HEAD_S + 1)
             connection.head("GET", path)
             assert (await connection.read_response()).status == 200
 

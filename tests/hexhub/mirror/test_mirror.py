@@ -98,12 +98,26 @@ async def test_a_slow_revalidation_falls_back_to_the_stale_entry(pair: Pair) -> 
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     pair.hub.clock.ahead = timedelta(hours=1)
+    pair.shorten_wait()
     pair.between.hold()
     answers = await asyncio.gather(*(pair.get("/packages/pine") for _ in range(20)))
     assert {each.headers["X-Cache"] for each in answers} == {"STALE"}
     # The request is still under way: nobody waits for it once more.
     assert (await pair.get("/packages/pine")).headers["X-Cache"] == "STALE"
-    assert pair.between.requests["/packages/pine"] == 2
+    await eventually(lambda: pair.between.requests["/packages/pine"] == 2)
+
+
+async def test_a_revalidation_that_fails_after_its_clients_left_logs_no_traceback(pair, caplog):
+    await pair.publish("pine", "1.0.0")
+    await pair.get("/packages/pine")
+    pair.hub.clock.ahead = timedelta(hours=1)
+    pair.shorten_wait()
+    pair.between.hold()
+    assert (await pair.get("/packages/pine")).headers["X-Cache"] == "STALE"
+    pair.between.fault = "503"
+    pair.between.gate.set()
+    await eventually(lambda: pair.hub.hub.mirror.cache.under_way == 0)
+    assert [each.message for each in caplog.records if each.exc_info] == []
 
 
 @pytest.mark.release
@@ -369,7 +383,7 @@ async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
 async def test_erlang_clients_get_no_retry_after_in_a_long_outage(pair: Pair) -> None:
     agents = ("hex_core/0.15.0 hex/2.6.0 (OTP/29)", "Hex/2.0.6 (OTP/27)", "Mix/1.20.4", "curl/8")
     pair.between.fault = "429"
-    for delay, expected in (("30", [True] * 4), ("120", [False, False, False, True])):
+    for delay, expected in (("45", [True] * 4), ("120", [False, False, False, True])):
         pair.between.retry_after = delay
         answers = [await pair.get("/packages/pine", **{"User-Agent": each}) for each in agents]
         assert ["Retry-After" in each.headers for each in answers] == expected

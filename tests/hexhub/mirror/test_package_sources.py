@@ -229,6 +229,7 @@ async def test_every_access_path_matches_the_manual(pair, state):
 async def test_cached_files_protect_a_name_during_an_outage(pair, evidence, fault):
     await upstream_publishes(pair)
     assert (await pair.get(evidence)).status == 200
+    pair.shorten_wait()
     pair.between.fault = fault
     pair.hub.clock.advance(3600)
     assert (await pair.mara.publish(package("pine", "9.0.0"))).status == 422
@@ -296,6 +297,7 @@ async def test_removing_a_package_that_yields_leaves_the_upstream_package_served
 @pytest.mark.parametrize("fault", [None, "503"])
 async def test_the_gate_does_not_reveal_a_private_name(pair, fault):
     await reach(pair, (hosted_in("acme"),))
+    pair.shorten_wait()
     pair.between.fault = fault
     pair.hub.clock.advance(3600)
     private, unknown = [

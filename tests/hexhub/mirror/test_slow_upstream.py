@@ -34,6 +34,7 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
 ):
     await cache_all(pair)
     mirror = pair.hub.hub.mirror
+    pair.shorten_wait()
     pair.between.hold()
     await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES[:3]))
     await eventually(lambda: mirror.upstream.is_slow("repo"))
@@ -55,6 +56,7 @@ async def test_miss_is_requested_while_revalidations_are_queued(tmp_path, upstre
         await cache_all(pair)
         await pair.publish("pine", "1.0.0")
         before = pair.between.total
+        pair.shorten_wait()
         pair.between.hold()
         await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES))
         miss = asyncio.create_task(pair.get("/packages/pine"))

@@ -66,7 +66,7 @@ async def both(tmp_path, upstream_keys):
         faults.fault_proxy(upstream.url) as between,
         operated(
             tmp_path / "hub",
-            **mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"},
+            **mirror_settings(between, upstream_keys),
         ) as node,
     ):
         author = await upstream.user("author")

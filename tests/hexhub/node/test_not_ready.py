@@ -117,7 +117,7 @@ async def test_a_connection_accepted_just_before_readiness_gets_a_response(monke
         await serving._stop_listening(server, site)
         await runner.cleanup()
 
-    await asyncio.sleep(0.05)
+    await eventually(lambda: server.connections)
     stopping = asyncio.create_task(stop())
     await asyncio.sleep(0.05)
     writer.write(b"GET /health/live HTTP/1.1\r\nHost: hub\r\n\r\n")

@@ -35,7 +35,7 @@ async def upstream_client(
 ) -> AsyncIterator[Upstream]:
     instance = UpstreamSettings(
         urls={"repo": url, "api": url, "builds": url},
-        wait_s=1.0,
+        wait_s=30.0,
         retry_delay_s=0.001,
         **settings,  # type: ignore[arg-type]
     )

@@ -20,6 +20,7 @@ from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.client.response_body import Fetched
 from tests.hexhub.mirror.client.loopback import Handler, serving, upstream_client
 from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 
 async def _bytes(fetched: Fetched) -> bytes:
@@ -93,6 +94,7 @@ async def test_the_connection_limit_is_enforced(tmp_path: Path) -> None:
         nonlocal now, most
         now += 1
         most = max(most, now)
+        await eventually(lambda: most >= 3)
         await asyncio.sleep(0.01)
         now -= 1
         return Response(text="x")
