@@ -20,8 +20,13 @@ def virtual_loop_time():
             clock.now += timeout or 0
         return events
 
-    with (
-        patch.object(loop, "time", lambda: clock.now),
-        patch.object(loop._selector, "select", skip_wait),
-    ):
-        yield clock
+    try:
+        with (
+            patch.object(loop, "time", lambda: clock.now),
+            patch.object(loop._selector, "select", skip_wait),
+        ):
+            yield clock
+    finally:
+        ahead_s = clock.now - loop.time()
+        for timer in loop._scheduled:  # each retains its remaining time
+            timer._when -= ahead_s

@@ -123,6 +123,7 @@ async def test_a_refused_connection_opens_the_circuit_without_retries(
     async with mirroring(
         tmp_path, upstream_keys, upstream_repo_url=nowhere, upstream_retry_delay="5000"
     ) as pair:
+        pair.shorten_wait()
         assert (await pair.get("/packages/pine")).status == 503
         mirror = pair.hub.hub.mirror
         assert mirror is not None
