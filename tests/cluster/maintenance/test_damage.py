@@ -113,6 +113,7 @@ async def test_a_member_without_quorum_rebuilds_up_to_its_commit_index(members):
     assert_intact(await members.open("c"))
 
 
+@pytest.mark.extended
 async def test_damaged_tables_replace_no_snapshot_and_are_not_exported(
     open_node, filled, data, checker
 ):

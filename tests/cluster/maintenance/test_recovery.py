@@ -236,6 +236,7 @@ async def test_damaged_files_prevent_every_start_with_a_reason(
             await open_node()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("closed", [True, False])
 async def test_a_corrupt_journal_page_never_yields_wrong_rows(
     open_node: OpenNode, data: Path, closed: bool

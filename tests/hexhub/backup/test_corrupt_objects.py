@@ -39,6 +39,7 @@ async def offline(folder, command, location):
     return await asyncio.to_thread(run, "backup", command, str(location), "--json", environ=environ)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("kind", "in_memory"), [("hosted", 0), ("cached", 1000)])
 async def test_only_a_corrupt_hosted_object_makes_an_archive_incomplete(
     scene, monkeypatch, kind, in_memory
@@ -75,6 +76,7 @@ async def test_an_object_that_decays_between_its_two_reads_fails_the_archive(
     assert not list(tmp_path.glob("archive*"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "key", "codes"), [("hosted", "missing", (7, 10)), ("cached", "omitted", (0, 0))]
 )

@@ -58,6 +58,7 @@ class Directory:
 OURS, THEIRS, EMPTY = header(), header("theirs"), header("theirs", empty=True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("headers", "with_releases", "without_releases"),
     [

@@ -59,6 +59,7 @@ async def test_packages_are_listed_with_versions_owners_and_downloads(node: Node
     assert (await node("package", "list", "hexpm")).out == "no packages\n"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "words"),
     [
@@ -108,6 +109,7 @@ async def test_an_invalid_permission_or_name_error_lists_the_valid_forms(node: N
     assert "use only lower-case letters, digits and `_`" in output.err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "command",
     [

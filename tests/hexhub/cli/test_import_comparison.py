@@ -108,6 +108,7 @@ async def test_rerun_repairs_a_dependency_and_the_preview_does_not(scene):
     assert scene.source.count("/tarballs/billing") == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("missing", "expected"),
     [
@@ -218,6 +219,7 @@ async def test_changes_in_the_source_are_followed(scene):
     assert scene.rows(Release)[0].retirement.message == "x" * 140
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("used", [False, True])
 async def test_stand_in_owner_is_removed_unless_they_used_the_package(scene, used):
     scene.repository, name = "hexpm", f"public{next(serial)}"
@@ -253,6 +255,7 @@ async def test_legacy_metadata_is_a_warning_only_for_an_import(scene):
         assert (await scene.mara.get(f"/packages/{page}")).status == 200
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("user", "reason"), [("nobody", "no user"), ("olga", "may not publish")])
 async def test_preview_checks_the_publisher(scene, user, reason):
     scene.source.add(package("oak"))
@@ -386,6 +389,7 @@ async def test_files_that_the_storage_lost_are_imported_again(scene):
     assert (await reader.get(f"{tree}/docs/lost-1.0.0.tar.gz")).body == archive
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("limit", ["packages", "bytes"])
 async def test_preview_adds_up_the_quota(scene, limit):
     scene.source.add(package("oak"))

@@ -334,6 +334,7 @@ async def test_removing_a_non_member_reports_that_nothing_changed(node):
         assert reason in output.out
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("departure", ["group", "suspension"])
 async def test_email_about_a_private_package_bypasses_a_departed_owner(node, departure):
     hub, core = node.hub.hub, "/api/repos/acme/packages/core"

@@ -174,6 +174,7 @@ async def test_a_member_who_leaves_does_not_see_the_organizations_grants(via):
     assert ("hexpm/acorn" in message, "still active" in message) == (True, False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("interface", ["form", "hex_api"])
 async def test_many_notices_fit_in_a_header(via, interface):
     for number in range(30):
@@ -213,6 +214,7 @@ async def test_a_new_publisher_names_a_broader_one(via, options, warns):
     assert [each.endswith(via.unpublish) for each in notices] == [True] * warns
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("interface", "owner"), [("command", "mara"), ("form", "acme")])
 async def test_an_orphaned_package_is_listed_and_reassigned(via, interface, owner):
     await via.vera.publish(package("birch"))

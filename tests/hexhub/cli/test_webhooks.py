@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.tasks.webhook_delivery import sending
 from tests.support.receiver import receiver
@@ -32,6 +34,7 @@ async def test_a_hook_is_added_tested_and_removed(tmp_path: Path, transport: str
         assert (await node("hook", "add", "ftp://x")).code != 0
 
 
+@pytest.mark.extended
 async def test_the_suggested_command_tests_an_organization_webhook(
     tmp_path: Path, transport: str
 ) -> None:

@@ -45,6 +45,7 @@ async def test_an_oversized_form_transaction_is_a_permanent_error(hub, lower_lim
     assert_permanent(page.answer, caplog)
 
 
+@pytest.mark.extended
 async def test_an_oversized_scim_transaction_is_a_permanent_error(tmp_path, lower_limit, caplog):
     async with running_directory(tmp_path) as directory:
         lower_limit()

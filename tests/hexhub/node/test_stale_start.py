@@ -48,6 +48,7 @@ async def start(request, tmp_path):
     return start
 
 
+@pytest.mark.extended
 async def test_a_stale_snapshot_waits_for_a_takeover(start):
     async with start("production") as production:
         await check_locations(production.hub)
@@ -86,12 +87,14 @@ async def test_a_clone_does_not_silence_a_running_hub_or_its_next_start(start):
         assert not await postpones_rechecks(production.hub)
 
 
+@pytest.mark.extended
 async def test_a_location_that_does_not_respond_only_delays_the_work(start):
     async with start("production") as production:
         production.hub.clock.advance(production.hub.timings.probation_s)
         assert running_tasks(production.hub) == OUTBOUND
 
 
+@pytest.mark.extended
 async def test_a_clone_does_not_silence_a_hub_whose_location_was_unavailable_at_startup(start):
     async with start("production") as production:
         production.hub.clock.advance(3600)  # no check has reached the location

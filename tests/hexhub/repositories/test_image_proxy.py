@@ -154,6 +154,7 @@ async def test_the_image_cache_evicts_its_oldest_entries(
     assert image_host.asked["/a.png"] == 5
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "address",
     [

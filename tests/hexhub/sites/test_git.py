@@ -250,6 +250,7 @@ async def test_a_lost_tarball_affects_only_its_release(
     assert (await mara.get(REFS)).body.count(b"refs/tags/") == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("stalled", ["storage", "build"])
 async def test_a_first_fetch_does_not_block_cached_packages(hub, mara, monkeypatch, stalled):
     request = want(commit(OLD))

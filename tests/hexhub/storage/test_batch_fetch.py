@@ -80,6 +80,7 @@ async def test_a_batch_is_stored_without_group_commit(nodes):
     assert await nodes[0].local.missing(map(sha256, SMALL)) == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("content", [SMALL[0], LARGE], ids=["small", "large"])
 @pytest.mark.parametrize("path", ["single", "batch", "unstored"])
 async def test_an_object_with_a_wrong_checksum_is_rejected(

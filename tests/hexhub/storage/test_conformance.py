@@ -56,6 +56,7 @@ def spool(tmp_path: Path) -> Spool:
 BODIES = [b"", b"x", b"a package" * 1000, bytes(range(256)) * 9000]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("body", BODIES, ids=len)
 async def test_a_stored_object_is_read_back_whole_and_by_range(
     storage: Storage, spool: Spool, body: bytes

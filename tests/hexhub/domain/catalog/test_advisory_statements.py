@@ -170,6 +170,7 @@ async def test_a_forks_summary_does_not_appear_on_the_public_package(hub):
         assert [row.summary for row in advisories.of_package(view, "hexpm", "oak")] == ["Public"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("step", "warning"),
     [

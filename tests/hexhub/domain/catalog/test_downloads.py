@@ -87,6 +87,7 @@ async def test_totals_agree_with_daily_rows_after_any_change(hub, store, seed, m
     assert totals_seen
 
 
+@pytest.mark.extended
 async def test_pages_the_api_and_search_skip_old_days(hub, mara, store):
     today = hub.hub.now().date()
     await download_daily(store, today, 400)

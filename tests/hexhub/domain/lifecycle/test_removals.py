@@ -118,6 +118,7 @@ async def test_the_sole_owner_organization_of_a_public_package_cannot_be_deleted
         )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", ["1.0.0", None])
 async def test_a_removal_is_a_revocation_that_frees_quota_and_is_reported(hub, mara, version):
     await hub.user("tomas")

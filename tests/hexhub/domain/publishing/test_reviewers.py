@@ -13,6 +13,7 @@ PASSWORD = "a good password"
 TOO_FEW = "Too few users can approve"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_short", [True, False])
 async def test_the_pages_the_upload_and_the_email_agree(hub, mara, ci, is_short):
     await mara.publish(package("core"), repository="acme")

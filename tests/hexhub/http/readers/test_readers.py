@@ -172,6 +172,7 @@ async def test_new_readers_take_over_without_a_lost_connection(hub: TestHub, mar
     assert readers(hub).restarts == before
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("size", [150_000, 3_000_000], ids=["in memory", "in a file"])
 async def test_a_slow_client_gets_every_byte_while_readers_end(
     hub: TestHub, mara: Person, size: int

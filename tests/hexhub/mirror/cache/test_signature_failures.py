@@ -83,6 +83,7 @@ async def test_a_stored_project_is_checked_when_a_failure_lasts_and_when_it_ends
         assert project["incomplete"] == is_incomplete
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("valid", [[], [PINE], ["/names", "/versions"]])
 async def test_the_first_check_of_an_idle_hub_is_incomplete(world, node, valid):
     world.upstream.enter(Phase.BOTH)

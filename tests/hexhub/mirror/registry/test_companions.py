@@ -6,6 +6,7 @@ from hexhub.formats.repository.registry_values import Severity
 from tests.hexhub.mirror.release_checks import open_world, poll, settle
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("route", ["/repo", ""])
 async def test_only_the_packages_of_one_build_are_revalidated_together(tmp_path, route):
     async def revalidated_after(*names):

@@ -81,6 +81,7 @@ async def test_an_old_entry_does_not_restore_a_removed_package(world):
     assert await gate(world.user, "oak", "1.0.0") == {"passed"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("failure", ["refused", "hanging"])
 async def test_facts_apply_while_they_cannot_be_written(world, monkeypatch, failure):
     store, recovered = world.node.hub.hub.store, asyncio.Event()

@@ -32,6 +32,7 @@ async def test_mcp_search_sends_only_public_queries(pair):
     assert ("- yaml (hex.pm)" in found, "pine" in found) == (True, False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("offline", ["true", "false"])
 async def test_mcp_search_returns_local_matches_without_the_upstream(
     tmp_path, upstream_keys, offline

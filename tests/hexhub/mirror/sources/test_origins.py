@@ -46,6 +46,7 @@ async def test_retry_after_suspends_requests_to_that_host_only(world):
     assert (await world.get("acme/tool")).body == b"tool"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("failures", "status"), [(FAILURES_MAX - 1, 200), (FAILURES_MAX, 503)])
 async def test_the_circuit_counts_requests_and_not_their_attempts(world, failures, status):
     world.origin.statuses["/acme/bad"] = 500

@@ -81,6 +81,7 @@ async def test_downloads_that_are_not_mirrored_are_listed(world):
     assert result == (0, {"lib.git": "fetched", **external})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("status", "result"), [(404, (0, "external")), (403, (1, "failed"))])
 async def test_a_blocked_hub_is_not_taken_for_a_private_repository(world, status, result):
     world.origin.statuses["/"] = status
@@ -139,6 +140,7 @@ async def test_the_plugins_of_a_rebar3_project_never_abort_its_prefetch(tmp_path
         assert (code, external) == (0, {"own (pd)", "rebar.config (a)", "rebar.config (b)"})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("repository", ["acme", "oban"])
 async def test_private_packages_are_scanned_only_for_their_readers(
     tmp_path, upstream_keys, repository

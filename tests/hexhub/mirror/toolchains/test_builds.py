@@ -40,6 +40,7 @@ def upstream_files(pair: Pair) -> dict[str, bytes]:
     return pair.between.replayed
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("base", ["", "/repo"])
 async def test_builds_and_their_lists_are_cached_unchanged(
     pair: Pair, upstream_files: dict[str, bytes], base: str
@@ -120,6 +121,7 @@ async def test_a_rebuilt_installer_is_fetched_again(pair: Pair) -> None:
     assert pair.between.requests[path] == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", ["/builds/elixir/main.zip", "/installs/1.14.0/rebar3-3.22.0"])
 async def test_build_that_is_newer_than_its_cached_list_is_served(pair: Pair, path: str) -> None:
     upstream = pair.hub.hub.mirror.upstream

@@ -138,6 +138,7 @@ async def test_every_401_has_a_challenge_and_nothing_else_has(
 PUBLISH = NO_WRITE | {"organization": 201}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", CALLERS)
 async def test_publishing_a_new_package_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str

@@ -94,6 +94,7 @@ async def test_a_staged_release_is_hidden_until_it_is_approved(
     assert again.status == 409
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_old_clients_get_no_message_that_crashes_them(
     hub: TestHub, mara: Person, core
@@ -108,6 +109,7 @@ async def test_old_clients_get_no_message_that_crashes_them(
         assert ("X-Hex-Message" in response.headers) is (agent == AGENT)
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_publishers_and_non_owners_cannot_approve_a_release(
     hub: TestHub, mara: Person, olaf: Approver, core
@@ -130,6 +132,7 @@ async def test_publishers_and_non_owners_cannot_approve_a_release(
         assert (refused.status, refused.value["message"]) == (403, expected)
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_publisher_creator_and_run_starter_cannot_approve(
     hub: TestHub, mara: Person, olaf: Approver, core
@@ -152,6 +155,7 @@ async def test_publisher_creator_and_run_starter_cannot_approve(
         assert "another person" in str(reviewers.approval_problem(view, Actor(user=known), row))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("exchanged", [False, True])
 @private_and_public
 async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged, core):
@@ -167,6 +171,7 @@ async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged, core):
     assert (await olaf(f"{core.api}/releases/1.1.0")).status == 403
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_a_new_tarball_resets_the_two_required_approvals(
     hub: TestHub, mara: Person, olaf: Approver, core
@@ -187,6 +192,7 @@ async def test_a_new_tarball_resets_the_two_required_approvals(
     assert sorted(response.status for response in answers) == [200, 202]
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_a_staged_release_is_deleted_on_withdrawal_rejection_or_expiry(
     hub: TestHub, mara: Person, olaf: Approver, core
@@ -330,6 +336,7 @@ async def test_an_owner_outside_the_organization_cannot_approve_or_change_rules(
     assert (await guest(release)).status == 200
 
 
+@pytest.mark.extended
 @only_public
 @pytest.mark.parametrize("way", ["transfer", "remove"])
 async def test_only_an_administrator_releases_a_package_and_its_protections_stay(

@@ -27,6 +27,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     return mara
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", FORMS)
 async def test_downloads_return_the_archive_without_a_redirect(acorn: Person, path: str) -> None:
     tarball = await acorn.get(f"{path}/releases/1.0.0/download")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from datetime import timedelta
 
+import pytest
+
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from tests.hexhub.domain.catalog.stored_advisories import put
@@ -152,6 +154,7 @@ async def test_accepting_needs_permission_a_reason_and_a_date(hub, mara):
     assert set((await mara.put(FOR_SHOP, terms(hub, -1))).errors) == {"expires_on"}
 
 
+@pytest.mark.extended
 async def test_mutated_lock_files_never_cause_a_server_error(hub, mara):
     statuses = set()
     for text in mutations(seed=2, count=120):

@@ -55,6 +55,7 @@ async def test_an_apply_is_attributed_to_the_key_owner(hub: TestHub, pipeline: P
     assert {"organization.create", "hook.add"} <= {each["action"] for each in records}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("data", "message"),
     [

@@ -54,6 +54,7 @@ async def test_different_owners_can_use_the_same_key_name(
     assert (await _create_key(otto, "shared")).value["name"] == "shared"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("sent", "stored"),
     [
@@ -159,6 +160,7 @@ async def test_a_missing_or_invalid_key_name_is_422(
     assert (response.status, response.errors) == (422, {"name": problem})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("given", ["a b", "ü", "🌳" * 63, "a.b", "a%2Fb", "{}", "é-2"])
 async def test_a_key_with_an_unusual_name_can_be_fetched_and_deleted(
     mara: Person, given: str

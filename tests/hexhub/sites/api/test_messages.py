@@ -39,6 +39,7 @@ async def test_every_response_has_the_notice_until_it_is_cleared(hub: TestHub) -
     assert "X-Hex-Message" not in (await hub.nobody.get("/api")).headers
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("text", ["", None, 'say "x"', "two\nlines", "x" * 301, "käse", "a\\b"])
 async def test_a_notice_that_a_terminal_cannot_show_is_refused(hub: TestHub, text: object) -> None:
     with pytest.raises(Invalid):

@@ -134,6 +134,7 @@ def partitioned_during(hub, operation, error):
         yield
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "failure", [("barrier", NoLeader), ("transact", NoLeader), ("transact", OutcomeUnknown)]
 )

@@ -152,6 +152,7 @@ async def test_unknown_users_and_packages_are_404(mara: Person, name: str) -> No
         assert (await mara.delete(_path(name, who))).status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "who",
     [

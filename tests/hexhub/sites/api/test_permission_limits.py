@@ -26,6 +26,7 @@ async def apply(admin, file):
     return await admin.put("/api/admin/configuration", data=json.dumps(file).encode())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("anonymous_read", ["false", "mirror"])
 async def test_mcp_and_admin_read_exclude_the_files_of_a_closed_hub(tmp_path, anonymous_read):
     async with hubs.running(tmp_path, anonymous_read=anonymous_read) as hub:

@@ -235,6 +235,7 @@ async def test_a_policy_round_trips_through_get_and_put(forest: Person) -> None:
     assert (await forest.get(PATH)).value["repositories"] == read_once["repositories"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", ["new", "ab", "Strict", "-strict", "strict-", "a" * 65])
 async def test_an_invalid_policy_name_is_422(forest: Person, name: str) -> None:
     response = await forest.put(f"/api/orgs/forest/policies/{name}", {})

@@ -74,6 +74,7 @@ async def test_every_reason_reaches_the_registry(
     assert retired.reason == wire.RetirementReason[reason.upper()]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("body", "errors"),
     [

@@ -28,6 +28,7 @@ async def test_a_short_url_redirects_to_its_target(hub: TestHub) -> None:
     assert (await hub.nobody.post("/api/short_url", {"url": LONG})).value == created.value
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "url",
     [

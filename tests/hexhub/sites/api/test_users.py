@@ -61,6 +61,7 @@ async def test_an_account_may_have_no_password_and_its_address_in_a_list(
         assert (await open_hub.basic(name, password).get("/api/users/me")).status == 401
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("changed", "errors"),
     [

@@ -144,6 +144,7 @@ def received(hub, organization):
     return [row.event for row in rows]
 
 
+@pytest.mark.extended
 @private_and_public
 async def test_an_organization_receives_the_events_of_its_package(hub, mara, core):
     await core.create(mara)
@@ -179,6 +180,7 @@ async def test_a_change_of_organization_reaches_both_sides(hub, mara, core):
     assert [row["action"] for row in log].count("owner.transfer") == 2
 
 
+@pytest.mark.extended
 @only_public
 @pytest.mark.parametrize("target", ["acme", "other"])
 async def test_a_move_reaches_each_organization_once(hub, mara, core, target):

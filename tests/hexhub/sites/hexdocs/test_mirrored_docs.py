@@ -199,6 +199,7 @@ async def test_a_reader_of_only_the_mirror_gets_no_docs_and_no_hosted_names(star
     assert "/login" in (await visitor.get("/docs/elixir/")).location
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("unpublished", "version"), [(None, "1.18.4"), ("1.18.4", "1.9.0")])
 async def test_prefetch_includes_the_newest_documented_elixir(node, upstream, unpublished, version):
     for name in APPLICATIONS:

@@ -8,6 +8,7 @@ from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.formats.advisories.osv_records import advisory
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("outdated_import", [False, True])
 async def test_upstream_advisories_are_reported(pair, outdated_import):
     await pair.publish("acorn", "1.0.0")

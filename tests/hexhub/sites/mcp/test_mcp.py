@@ -110,6 +110,7 @@ async def test_an_assistant_finds_and_reads_private_function_docs(
         assert "stop()" in whole
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("mode", MODES)
 async def test_tools_report_only_versions_that_the_rules_allow(
     hub: TestHub, mara: Person, mode: str

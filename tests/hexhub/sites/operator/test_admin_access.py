@@ -263,6 +263,7 @@ async def test_setting_disables_every_administrative_endpoint(tmp_path):
             assert (response.status, b"HEXHUB_ADMIN_API" in response.body) == (403, True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("proxy", ["127.0.0.1", "127.0.0.9"])
 async def test_networks_apply_to_the_client_behind_a_trusted_proxy(tmp_path, proxy):
     settings = {"hexhub_admin_networks": "127.0.0.0/8, 192.0.2.0/24", "behind_proxy": proxy}

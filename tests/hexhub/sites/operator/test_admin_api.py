@@ -94,6 +94,7 @@ async def send(caller, route, **changed):
     return await caller.request(route.method, f"{API}{path}?{query}", json=body or None, data=data)
 
 
+@pytest.mark.extended
 async def test_every_change_is_attributed_to_the_administrator(hub, root):
     await grants.second_factor(hub, "mara")
     owner = Owner(repository="acme", package="core", username="root")
@@ -205,6 +206,7 @@ async def test_link_header_leads_through_all_pages_and_keeps_filters(hub, root):
         assert (await root.get(f"{API}/users?{query}")).status == 400
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("path", "removal"),
     [

@@ -241,6 +241,7 @@ async def test_only_resets_of_managed_accounts_need_the_required_group(tmp_path)
         assert (await Browser(scim.hub).get(links["vera@acme.example"])).status == 404
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_same", [True, False])
 async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
     async with running_directory(tmp_path) as scim, providing() as moved:

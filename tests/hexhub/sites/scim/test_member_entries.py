@@ -16,6 +16,7 @@ def drop_accounts(tx):
         tx.put(replace(row, account=None))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("in_batches", [False, True])
 @pytest.mark.parametrize("granted_by_0_5", [False, True])
 async def test_an_entry_follows_its_account(tmp_path, monkeypatch, granted_by_0_5, in_batches):

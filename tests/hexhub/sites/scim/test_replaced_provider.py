@@ -62,6 +62,7 @@ async def test_linking_with_the_same_role_retains_an_admin_key(scim):
     assert (await scim.key.get("/api/admin/users")).status == 200
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("event", ["sign-in", "re-check", "move"])
 async def test_groups_that_an_earlier_release_retained_at_the_link_end(scim, event):
     hub, retained = scim.hub.hub, row(scim, UserGroups, "vera", "scim")
