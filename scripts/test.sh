@@ -4,6 +4,8 @@
 #   --gate     the release tests in .ci/gate.txt, with the current Hex and rebar3
 #   --release  the routine release tests and the full property tests, with the current clients
 #   --complete the same with the whole matrices of clients, releases and proxies
+#   --oldest-clients
+#              the tests that are marked mix or rebar3, with the oldest clients
 #   --long     every test
 #   --python   use this version of Python, in a separate environment if .venv has another
 #   --cov      report branch coverage of the code that runs in the test processes
@@ -43,20 +45,27 @@ selects_tests() {
   return 1
 }
 
-options=() tier=default version='' install=
+# select_tier PROGRAMS MARKERS [CLIENTS]: this -m overrides the one in pyproject.toml.
+select_tier() {
+  [ -z "$tier" ] || fail "only one tier can run at a time. Run this script once for each."
+  tier=$1
+  options+=(-m "$2")
+  [ -z "${3:-}" ] || export TEST_CLIENTS=$3
+}
+
+RELEASE="(release or hypothesis) and not long"
+options=() tier='' version='' install=
 while :; do
-  case ${1:-} in # the last -m overrides the one in pyproject.toml
-    --extended) options+=(-m "extended and (smoke or not release) and not long") ;;
+  case ${1:-} in
+    --extended) select_tier default "extended and (smoke or not release) and not long" ;;
     --gate)
-      options+=(-m "release and not smoke and not long" --selection=.ci/gate.txt) tier=gate
-      export TEST_CLIENTS=current
+      select_tier gate "release and not smoke and not long" current
+      options+=(--selection=.ci/gate.txt)
       ;;
-    --release)
-      options+=(-m "(release or hypothesis) and not long and not matrix") tier=release
-      export TEST_CLIENTS=${TEST_CLIENTS:-current}
-      ;;
-    --complete) options+=(-m "(release or hypothesis) and not long") tier=release ;;
-    --long) options+=(-m "long or not long") tier=release ;;
+    --release) select_tier release "$RELEASE and not matrix" "${TEST_CLIENTS:-current}" ;;
+    --complete) select_tier release "$RELEASE" "${TEST_CLIENTS:-current}" ;;
+    --oldest-clients) select_tier release "(mix or rebar3) and not long and not matrix" oldest ;;
+    --long) select_tier release "long or not long" ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
     --python)
       [[ ${2:-} == 3.1[1-9] ]] || fail "--python needs a version from 3.11, such as: --python 3.14"
@@ -71,7 +80,7 @@ done
 selects_tests "$@" || install=true
 install_test_environment "$install"
 [ -z "$version" ] || select_python "$version"
-[ -z "$install" ] || install_test_programs "$tier"
+[ -z "$install" ] || install_test_programs "${tier:-default}"
 select_mix
 cd -- "$ROOT"
 use_memory

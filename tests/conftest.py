@@ -10,7 +10,7 @@ from collections.abc import Generator
 import pytest
 from hypothesis import given, strategies
 
-from tests import iris
+from tests import iris, programs
 from tests.cluster.chaos.nets import may_make_namespaces
 from tests.end_to_end.mix import require_mix
 from tests.support import run_directory
@@ -75,6 +75,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if item.get_closest_marker("mix"):
         require_mix()
+    if item.get_closest_marker("rebar3"):
+        programs.require("rebar3")
 
 
 def pytest_collection_finish() -> None:

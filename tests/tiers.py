@@ -52,23 +52,23 @@ def _is_quick_run(config):
 
 
 def pytest_configure(config):
-    """A path below tests/ selects its routine tests of every tier, and a test ID all its cases."""
+    """A path below tests/ selects its routine tests of every tier. A name adds the matrix cases."""
+    option = config.option
     paths = [Path(each.partition("::")[0]).absolute() for each in config.args]
-    if config.option.markexpr in (DEFAULT, EXTENDED, RELEASE, COMPLETE) and any(
+    is_named = option.keyword or config.getoption("lf", False) or "::" in " ".join(config.args)
+    if option.markexpr in (DEFAULT, EXTENDED, RELEASE, COMPLETE) and any(
         ROOT / "tests" in path.parents for path in paths
     ):
-        is_complete = config.option.markexpr == COMPLETE or any(
-            "::" in each for each in config.args
-        )
-        config.option.markexpr = "not long" if is_complete else "not long and not matrix"
-    elif _is_quick_run(config) and (config.option.keyword or config.getoption("lf", False)):
-        config.option.markexpr = QUICK  # a named or failed case may be in either tier
+        is_complete = is_named or option.markexpr == COMPLETE
+        option.markexpr = "not long" if is_complete else "not long and not matrix"
+    elif is_named and _is_quick_run(config):
+        option.markexpr = QUICK  # a named or failed case may be in either tier
 
 
 def pytest_terminal_summary(terminalreporter, config):
     if config.option.markexpr == DEFAULT:
         terminalreporter.write_line(
-            "This was the default tier. For the others, add --extended or --release."
+            "This was the default tier. For others, run scripts/test.sh --extended or --release."
         )
 
 

@@ -39,3 +39,9 @@ jobs:
     with:
       stage: ${{ matrix.stage }}
       complete: ${{ inputs.complete || false }}
+  oldest-clients:
+    if: inputs.complete
+    uses: ./.github/workflows/ci.yml
+    with:
+      stage: oldest-clients
+      complete: true

@@ -1,1 +1,1 @@
-"""Selects the tests of the CI gate and of each part of the full run."""
+"""Selects the tests of the CI gate, of a shard, and of a subject."""

@@ -49,9 +49,9 @@ def balance(seconds, count):
 def pytest_configure(config):
     option = config.option
     is_release_run = option.markexpr in (tiers.RELEASE, tiers.COMPLETE)
-    if option.store_durations and (
-        not is_release_run or option.shard or option.keyword or option.selection
-    ):
+    filters = ("shard", "keyword", "selection", "lf", "deselect")
+    is_partial = any(config.getoption(name, None) for name in filters)
+    if option.store_durations and (is_partial or not is_release_run):
         # Recording one shard would move files between it and the shards that have not run yet.
         raise pytest.UsageError(
             "use --store-durations with scripts/test.sh --release or --complete, "

@@ -34,7 +34,7 @@ def test_the_workflow_runs_the_pipeline_with_the_full_history():
 
 def test_every_stage_runs_each_night_even_if_another_fails():
     workflow = yaml.safe_load(FULL.read_text())
-    ((schedule,), (job,)) = workflow[True]["schedule"], workflow["jobs"].values()
+    (schedule,), job = workflow[True]["schedule"], workflow["jobs"]["stage"]
     assert schedule["cron"].endswith(" * * *")
     usage = subprocess.check_output([WORKFLOW.parents[2] / ".ci/run", "--help"], text=True)
     stages = usage.partition("\nstages: ")[2].split()

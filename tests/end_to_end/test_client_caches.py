@@ -64,6 +64,7 @@ def test_mix_does_not_install_its_cached_copy(hub, tmp_path):
     assert_blocks_apply(hub, name, fetch, mix_project, "Unknown package version")
 
 
+@pytest.mark.rebar3
 @pytest.mark.parametrize("version", hex_clients.VERSIONS)
 def test_rebar3_does_not_install_its_cached_copy(hub, tmp_path, version):
     (node, key), name = hub, f"core{next(NUMBERS)}"
@@ -79,6 +80,7 @@ def test_rebar3_does_not_install_its_cached_copy(hub, tmp_path, version):
     assert_blocks_apply(hub, name, fetch, rebar3_project, "BLOCKED BY THE HUB")
 
 
+@pytest.mark.rebar3
 @pytest.mark.parametrize(
     ("repository", "route"), [("hexpm", "/repo"), ("hexpm", ""), ("oban", "/repo/repos/oban")]
 )

@@ -228,6 +228,7 @@ def test_without_a_quorum_a_node_serves_reads_and_rejects_writes(three: Members,
     assert private.status == 503
 
 
+@pytest.mark.rebar3
 def test_without_a_quorum_rebar3_fetches_with_a_known_key_and_gives_up_with_another(
     three: Members, mara: str, tmp_path: Path
 ) -> None:
@@ -280,6 +281,7 @@ def test_joining_and_leaving_require_an_administrator(three: Members, mara: str)
     three.wait_until_healthy()
 
 
+@pytest.mark.rebar3
 @pytest.mark.parametrize(
     ("program", "rounds"), [("nginx", 3), pytest.param("haproxy", 3, marks=pytest.mark.long)]
 )
@@ -306,6 +308,7 @@ def test_a_rolling_restart_fails_no_request(three: Members, mara: str, tmp_path:
         assert (client.failed_writes, client.failed_reads) == ([], [])
 
 
+@pytest.mark.rebar3
 @pytest.mark.long
 def test_rebar3_publishes_and_fetches_through_nginx_for_five_minutes(
     three: Members, mara: str, tmp_path: Path
@@ -313,6 +316,7 @@ def test_rebar3_publishes_and_fetches_through_nginx_for_five_minutes(
     _nodes_die(three, mara, tmp_path, "nginx", "long", rounds=1000, seconds=300.0)
 
 
+@pytest.mark.rebar3
 @pytest.mark.long
 @pytest.mark.mix
 def test_mix_publishes_and_fetches_through_nginx_for_five_minutes(

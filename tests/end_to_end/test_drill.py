@@ -26,7 +26,7 @@ from tests.support.node import ROOT, run
 from tests.support.polling import until
 from tests.upgrade import releases
 
-pytestmark = [pytest.mark.subject("storage"), pytest.mark.mix, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.subject("upgrade", "storage"), pytest.mark.mix, pytest.mark.timeout(900)]
 
 PRIVATE = "/repos/acme/tarballs/inner-1.0.0.tar"
 WITHOUT_GRACE = """

@@ -17,7 +17,7 @@ from tests.support.node import RunningNode, request
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 
-pytestmark = pytest.mark.subject("clients")
+pytestmark = pytest.mark.subject("upgrade", "clients")
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 

@@ -95,6 +95,7 @@ def _lock(directory: Path) -> Path:
     return file
 
 
+@pytest.mark.rebar3
 def test_rebar3_fetches_and_compiles_through_the_transparent_mirror(
     node: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
@@ -107,6 +108,7 @@ def test_rebar3_fetches_and_compiles_through_the_transparent_mirror(
     assert project.compiled("trunk")
 
 
+@pytest.mark.rebar3
 def test_rebar3_fetches_local_and_upstream_packages_from_one_repository(
     node: RunningNode, mara: str, tmp_path: Path
 ) -> None:
@@ -256,6 +258,7 @@ def bundle(node: RunningNode, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return file
 
 
+@pytest.mark.rebar3
 def test_a_mirror_is_carried_over_an_air_gap_and_verified_on_the_other_side(
     bundle: Path, upstream: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
@@ -326,6 +329,7 @@ def _nothing_is_left_of(node: RunningNode, path: str) -> None:
     assert list((Path(node.environment["DATA_DIR"]) / "spool").iterdir()) == []
 
 
+@pytest.mark.rebar3
 @pytest.mark.parametrize("path", ["/packages/fir", "/tarballs/fir-1.0.0.tar"])
 def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_restart(
     node: RunningNode,
@@ -373,6 +377,7 @@ def test_an_upstream_that_is_killed_in_mid_fetch_leaves_nothing_behind(
     _nothing_is_left_of(node, path)
 
 
+@pytest.mark.rebar3
 def test_the_upstream_dies_and_new_machines_still_fetch(
     node: RunningNode, upstream: RunningNode, upstream_key: Path, bundle: Path, tmp_path: Path
 ) -> None:

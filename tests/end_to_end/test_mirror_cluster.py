@@ -19,7 +19,7 @@ from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.subject("mirror")
+pytestmark = [pytest.mark.rebar3, pytest.mark.subject("mirror")]
 
 NAMES = ["soil", "moss", "fern", "pine"]
 

@@ -210,6 +210,7 @@ def test_the_operator_revokes_sessions_and_resets_two_factor_authentication(
     assert browser.get("/dashboard").status == 200
 
 
+@pytest.mark.rebar3
 def test_rebar3_signs_in_with_a_device_code(node, account, tmp_path):
     """The sign-in command is a plugin's, so this calls the client that rebar3 provides for it."""
     sign_in = f"""

@@ -27,7 +27,7 @@ from tests.support.packages import mix_project, tarball
 from tests.support.source_registry import PEM, Registry
 from tests.support.wheel import build_wheel
 
-pytestmark = pytest.mark.subject("setup")
+pytestmark = [pytest.mark.mix, pytest.mark.subject("setup")]
 
 README = (ROOT / "README.md").read_text()
 START, MIRROR, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)

@@ -14,7 +14,7 @@ from tests.end_to_end.registry import read_package
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, rebar3_project, tarball
 
-pytestmark = pytest.mark.subject("clients")
+pytestmark = [pytest.mark.rebar3, pytest.mark.subject("clients")]
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -31,7 +31,7 @@ from tests.support.origins import Origin
 from tests.support.own_network import own_network
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.subject("clients", "mirror")
+pytestmark = [pytest.mark.mix, pytest.mark.subject("clients", "mirror")]
 
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
 AIR_GAP = (ROOT / "docs" / "air-gap.md").read_text()

@@ -13,7 +13,7 @@ from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
-pytestmark = pytest.mark.subject("cluster", "operations")
+pytestmark = pytest.mark.subject("upgrade", "cluster", "operations")
 
 ENDLESS_COMPACTION = """
 import asyncio, cluster

@@ -60,6 +60,7 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
     assert "1.0.0 => 1.1.0" in mix.run(project, "deps.update", "vault")
 
 
+@pytest.mark.rebar3
 def test_rebar3_keeps_its_lock_file(node, mara, tmp_path):
     publish(node, mara, "moss", "1.0.0")
     old = node.public_key()

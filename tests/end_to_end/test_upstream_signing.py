@@ -22,7 +22,7 @@ from tests.support.polling import until
 from tests.support.shared_clock import WAKE_INTERVAL_S, SharedClock
 from tests.support.verifying_client import Rejected, VerifyingClient
 
-pytestmark = pytest.mark.subject("mirror")
+pytestmark = [pytest.mark.rebar3, pytest.mark.subject("mirror")]
 
 SETTING = "HEXHUB_UPSTREAM_VERIFY"
 LIFETIME = timedelta(minutes=15)

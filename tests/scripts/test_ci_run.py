@@ -80,3 +80,11 @@ def test_an_unknown_argument_lists_the_stages_and_changes_nothing(checkout, argu
     assert (code, calls) == (2, [])
     assert "stages: checks default-3.11 " in errors
     assert (checkout.root / ".venv/undeclared").exists()
+
+
+def test_the_complete_run_also_uses_the_oldest_clients(checkout):
+    code, calls, _ = run(checkout, "--complete")
+    assert (code, calls[-2:]) == (
+        0,
+        [shard(6, "--complete"), "test.sh --python 3.11 --oldest-clients"],
+    )

@@ -44,6 +44,20 @@ def test_the_complete_run_includes_the_matrices(checkout):
     assert checkout.run("test.sh", "--complete")[1] == f"{RAN} -m {tiers.COMPLETE}\n"
 
 
+@pytest.mark.parametrize(
+    ("tier", "clients"),
+    [("--release", "current"), ("--complete", "current"), ("--oldest-clients", "oldest")],
+)
+def test_a_tier_selects_its_clients(checkout, tier, clients):
+    checkout.put_on_path("python3.11", PYTHON.replace("pytest ran:$*", "$TEST_CLIENTS"))
+    assert checkout.run("test.sh", tier)[:2] == (0, f"{clients}\n")
+
+
+def test_a_second_tier_is_refused(checkout):
+    code, output, errors = checkout.run("test.sh", "--extended", "--release")
+    assert (code, output, "only one tier" in errors) == (1, "", True)
+
+
 def test_another_python_gets_a_separate_environment(checkout):
     script = PYTHON.replace(" in\n", ' in\n  *"%d.%d"*) echo 3.19 ;;\n', 1)
     script = script.replace(".venv/bin", ".venv/python-3.19/bin").replace("pytest ran", "$0 ran")

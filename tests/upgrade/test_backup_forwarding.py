@@ -4,12 +4,16 @@ import itertools
 import json
 from contextlib import contextmanager
 
+import pytest
+
 from tests.end_to_end.person import Person
 from tests.support import members
 from tests.support.node import PASSWORD, ROOT
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
+
+pytestmark = pytest.mark.subject("storage")
 
 PAGE = "/admin/backups"
 

@@ -14,6 +14,8 @@ from hexhub.tasks.storage_integrity import IntegrityReport
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package
 
+pytestmark = pytest.mark.subject("storage")
+
 
 @dataclass
 class MemoryBlob:

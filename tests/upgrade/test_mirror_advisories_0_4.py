@@ -3,12 +3,16 @@
 import json
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 from tests.upgrade.released_cli import hexhub
+
+pytestmark = pytest.mark.subject("mirror")
 
 
 def test_an_earlier_hub_imports_an_export_with_advisories(tmp_path):

@@ -3,12 +3,16 @@
 import json
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 from tests.upgrade.released_cli import hexhub
+
+pytestmark = pytest.mark.subject("mirror")
 
 
 def test_either_cli_exports_and_imports_with_either_hub(tmp_path):

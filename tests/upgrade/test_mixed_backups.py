@@ -13,6 +13,7 @@ from pathlib import Path
 
 import lmdb
 import msgspec
+import pytest
 
 from cluster.consensus.snapshots import META, Meta
 from cluster.transport.raft_connections import SILENT_SECONDS
@@ -33,6 +34,8 @@ from tests.support.polling import PATIENCE_S, until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 from tests.upgrade.write import PASSPHRASE, enable_controls, fill
+
+pytestmark = pytest.mark.subject("storage")
 
 URL = f"s3://{BUCKET}/backups"
 

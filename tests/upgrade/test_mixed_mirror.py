@@ -21,6 +21,8 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 from tests.upgrade.upstream_handler import Handler
 
+pytestmark = pytest.mark.subject("mirror")
+
 LONG_AGO = datetime(2024, 1, 1, tzinfo=UTC)
 PINE = "/packages/pine"
 

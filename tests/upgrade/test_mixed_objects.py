@@ -3,11 +3,15 @@
 import os
 import shutil
 
+import pytest
+
 from tests.support.members import start
 from tests.support.packages import tarball
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
+
+pytestmark = pytest.mark.subject("storage")
 
 
 @releases.previous_and(releases.V0_3_0, releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)

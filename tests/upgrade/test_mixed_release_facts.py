@@ -4,6 +4,8 @@ import threading
 from contextlib import ExitStack
 from http.server import ThreadingHTTPServer
 
+import pytest
+
 from hexhub.formats.repository.registry_values import Severity
 from tests.end_to_end.mirror_settings import mirroring
 from tests.support.hex_upstream import HexUpstream
@@ -14,6 +16,8 @@ from tests.upgrade import releases
 from tests.upgrade.gate_findings import finding_kinds
 from tests.upgrade.rolling import upgrade
 from tests.upgrade.upstream_handler import Handler
+
+pytestmark = pytest.mark.subject("mirror")
 
 BEFORE = [f"before_{number}" for number in range(2)]
 DURING = [f"during_{number}" for number in range(8)]

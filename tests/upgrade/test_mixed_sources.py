@@ -3,9 +3,13 @@
 import json
 from contextlib import ExitStack
 
+import pytest
+
 from tests.support.node import ROOT, RunningNode
 from tests.support.origins import Origin
 from tests.upgrade import releases
+
+pytestmark = pytest.mark.subject("mirror")
 
 
 @releases.previous_and(releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)

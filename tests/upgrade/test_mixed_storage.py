@@ -2,12 +2,16 @@
 
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import package
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
+
+pytestmark = pytest.mark.subject("storage")
 
 
 def sharing(node):

@@ -3,11 +3,15 @@
 import json
 from contextlib import ExitStack
 
+import pytest
+
 from tests.support.members import MemberNode, start
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
+
+pytestmark = pytest.mark.subject("cluster")
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 

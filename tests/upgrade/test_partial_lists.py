@@ -2,10 +2,14 @@
 
 from contextlib import ExitStack
 
+import pytest
+
 from tests.end_to_end.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
+
+pytestmark = pytest.mark.subject("mirror")
 
 
 @releases.previous_and(releases.V0_6_0)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+import pytest
 from playwright.sync_api import Page
 
 from tests.end_to_end.blocking_proxy import default_proxy
@@ -15,6 +16,8 @@ from tests.programs import FRUGAL_ERLANG
 from tests.support.node import run
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.setup_page import with_options
+
+pytestmark = pytest.mark.subject("setup")
 
 
 def _lines(page: Page, tool: str) -> dict[str, str]:
@@ -50,6 +53,7 @@ def _run(script: str, folder: Path, **variables: str) -> None:
     assert done.code == 0, done.text
 
 
+@pytest.mark.rebar3
 def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
     mara_page: Page, hub: Filled, tmp_path: Path
 ) -> None:

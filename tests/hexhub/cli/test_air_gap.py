@@ -29,7 +29,7 @@ from tests.hexhub.packages import Requirement, docs, package
 from tests.support.locks import mix_lock
 from tests.support.polling import eventually
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.extended]
 
 
 @dataclass

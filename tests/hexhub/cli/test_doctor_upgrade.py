@@ -18,6 +18,8 @@ from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.packages import package
 
+pytestmark = pytest.mark.subject("upgrade")
+
 PAGE = Path(__file__).parents[3] / "docs/reference/upgrade-notes.md"
 
 

@@ -19,7 +19,7 @@ from tests.hexhub.faults import Faults
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import package
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.subject("mirror"), pytest.mark.extended]
 
 DONE, FAILED, USAGE, NOT_FOUND, RULE = 0, 1, 2, 3, 5
 SUM = "0" * 64

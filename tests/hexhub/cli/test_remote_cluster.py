@@ -37,7 +37,7 @@ from tests.hexhub.sites.web.admin.cluster_members import running_member
 from tests.ports import free_ports
 from tests.support.polling import eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.subject("cluster"), pytest.mark.asyncio(loop_scope="module")]
 
 
 @dataclass

@@ -16,7 +16,11 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.s3 import S3Storage
 from tests.hexhub.cli.commands import operated, run
 
-pytestmark = [pytest.mark.extended, pytest.mark.socket_only("restores on the local machine")]
+pytestmark = [
+    pytest.mark.subject("storage"),
+    pytest.mark.extended,
+    pytest.mark.socket_only("restores on the local machine"),
+]
 
 
 def content(folder):

@@ -19,6 +19,8 @@ from hexhub.config import load, systemd
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.local_machine import machine as machine
 
+pytestmark = pytest.mark.subject("cluster")
+
 LIST = "a@10.0.0.1,b@10.0.0.2"
 SECRET = f"SECRET_KEY_BASE={'s' * 32}\n"
 NAMES = {"one": "10.0.0.1", "two": "10.0.0.2", "debian": "127.0.1.1", "localhost": "127.0.0.1"}

@@ -16,6 +16,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, vendor_registry, with_vendor
 from tests.support.source_registry import FINGERPRINT, PEM
 
+pytestmark = pytest.mark.subject("mirror")
+
 
 @pytest.fixture
 async def world(tmp_path, upstream_keys):

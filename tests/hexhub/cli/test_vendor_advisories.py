@@ -13,6 +13,8 @@ from tests.hexhub.packages import package
 from tests.hexhub.vendors import with_vendor
 from tests.support.locks import mix_lock
 
+pytestmark = pytest.mark.subject("mirror")
+
 JASON = mix_lock({"jason": "1.0.0"})
 
 
