@@ -60,7 +60,7 @@ def test_a_second_tier_is_refused(checkout):
 
 def test_another_python_gets_a_separate_environment(checkout):
     script = PYTHON.replace(" in\n", ' in\n  *"%d.%d"*) echo 3.19 ;;\n', 1)
-    script = script.replace(".venv/bin", ".venv/python-3.19/bin").replace("pytest ran", "$0 ran")
+    script = script.replace(" .venv/bin", " .venv/python-3.19/bin").replace("pytest ran", "$0 ran")
     checkout.put_on_path("python3.19", script)
     for _ in range(2):
         code, output, errors = checkout.run("test.sh", "--python", "3.19")
