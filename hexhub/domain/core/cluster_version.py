@@ -13,7 +13,15 @@ from hexhub.domain.core import settings
 from hexhub.errors import MemberTooOld
 from hexhub.formats.packages.version import sort_key
 
-SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.6.0": 5, "0.7.0": 6, "0.8.0": 7}
+SCHEMA_OF_RELEASE = {
+    "0.2.0": 2,
+    "0.3.0": 3,
+    "0.4.0": 4,
+    "0.6.0": 5,
+    "0.7.0": 6,
+    "0.8.0": 7,
+    "0.9.0": 8,
+}
 
 
 def all_members_run(view: View, release: str) -> bool:
