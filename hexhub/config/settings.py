@@ -965,6 +965,16 @@ class Config:
         bare=False,
         live=True,
     )
+    upstream_read_ahead: int = _setting(
+        v.size(0, 999_999_999_999),
+        32 * 1024 * 1024,
+        "Budget per minute and node for new releases and dependencies that no client has "
+        "requested yet; 0 disables read-ahead",
+        scope="cluster",
+        unit="bytes",
+        bare=False,
+        live=True,
+    )
     upstream_wait: int = _setting(
         v.number(0, 60_000),
         2000,

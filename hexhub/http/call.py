@@ -67,6 +67,8 @@ class Call:
     """The release that cache hits of this response add to the download history."""
     mirrored_package: str | None = None
     """The package whose upstream tarball the response has, for the daily totals."""
+    was_read_ahead: bool = False
+    """Whether this is the first request for that tarball, which therefore saves no traffic."""
     rate_limited: bool = False
     """Whether the route counts against rate limits."""
     _ip: str | None = None

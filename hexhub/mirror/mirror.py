@@ -34,6 +34,9 @@ from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.read_ahead.allowance import Allowance
+from hexhub.mirror.read_ahead.steps import Steps
+from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -88,7 +91,9 @@ class Mirror:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
         self.trust = trust
-        self.index = CacheIndex(store, clock, upstream.name, trust.accepts)
+        self.index = CacheIndex(
+            store, clock, upstream.name, trust.accepts, lambda: upstream.settings.offline
+        )
         self.cached = Inventory(self.index)
         """The view of `index` for code outside this package."""
         self.store = store
@@ -120,6 +125,9 @@ class Mirror:
         self.imports = CacheImport(files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
+        allowance = Allowance(upstream, self.detection, store, storage, clock)
+        steps = Steps(upstream, files, self.names, self.verdicts, allowance, lambda: self.quota)
+        self.read_ahead = ReadAhead(files, self.verdicts, active_rules, allowance, steps)
         self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0
@@ -311,9 +319,13 @@ class Mirror:
 
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
         """Return the files to evict to meet a quota, in the order of eviction."""
-        uses = []
-        async for rows in self.index.batches():
-            uses += [(row, self.index.last_used(row)) for row in rows]
+        uses = [
+            (row, None if self.index.is_unrequested(row) else self.index.last_used(row))
+            async for rows in self.index.batches()
+            for row in rows
+            if cached_files.counts_for_quota(row)
+        ]
+        self.read_ahead.allowance.cached_bytes = sum(row.size for row, _ in uses)
         return cached_files.to_evict(uses, quota, set(await self.prefetched.paths()))
 
     def evict_for_quota(self, rows: list[CachedFile]) -> None:
@@ -366,6 +378,7 @@ class Mirror:
                 Task("mirror_names", self._fetch_names, None, initial_delay_s=0, on_copy=False)
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
+        tasks.append(self.read_ahead.task(self.refresher.finished))
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:
@@ -406,6 +419,7 @@ class Mirror:
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""
+        await self.read_ahead.close()
         self.names.close()
         await self.cache.close()
         await self.facts.close()

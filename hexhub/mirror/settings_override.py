@@ -103,5 +103,6 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
         retry_delay_s=source.retry_delay_s,
         connections=source.connections,
         polling=source.polling,
+        read_ahead=source.read_ahead,
         wants_tls=source.wants_tls,
     )

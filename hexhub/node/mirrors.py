@@ -85,6 +85,9 @@ class MirrorServices:
             )
             mirror.upstream.limits.on_slow_progress = coordinator.report_busy_link
             coordinator.on_link_busy = mirror.upstream.limits.members_archives.advance
+            coordinator.on_read_ahead = mirror.read_ahead.steps.run_for_peer
+            mirror.upstream.on_rate_limit = coordinator.report_rate_limit
+            coordinator.on_rate_limit = mirror.upstream.pause_read_ahead
         return mirror
 
 
@@ -137,6 +140,7 @@ def upstream_settings(config: Config) -> UpstreamSettings:
         retry_delay_s=config.upstream_retry_delay / 1000,
         connections=config.upstream_connections,
         polling=config.upstream_polling,
+        read_ahead=config.upstream_read_ahead,
         wants_tls=config.upstream_verify == "tls",
         ca_file=config.upstream_ca_file,
         offline=config.offline,

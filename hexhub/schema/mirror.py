@@ -48,6 +48,8 @@ class CachedFile(Record, kw_only=True):
     Since `signature_failed_at`, its files have had no valid signature. Since `failure_reported_at`,
     an upstream hub has reported that failure of its own upstream. Unsigned files, and rows that a
     release before 0.7.0 wrote, have no `admission`.
+    A file with `read_ahead_at` is *unrequested* until it has a `CachedFileUse`, so no write of this
+    row can undo a request. `is_first_copy` marks an entry that has not changed since it was cached.
     """
 
     path: str
@@ -67,6 +69,8 @@ class CachedFile(Record, kw_only=True):
     admission: FileAdmission | None = None
     signature_failed_at: datetime | None = None
     failure_reported_at: datetime | None = None
+    read_ahead_at: datetime | None = None
+    is_first_copy: bool = False
 
 
 @schema.table("kept_uses", key=("path",))

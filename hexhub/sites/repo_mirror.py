@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 
 from aiohttp.web import Response, StreamResponse
 
@@ -18,7 +19,7 @@ from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror.cache.freshness import headers_path
 from hexhub.mirror.cache.policies import CacheResult
-from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER
+from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER, RELAY_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.mirror.toolchains import builds
@@ -65,7 +66,23 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
     if client_workarounds.is_hex(call.user_agent):
         mirror.transparent_use.record()
     stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
-    return await _serve(call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp)
+    with _reading_ahead(call, mirror, path):
+        response = await _serve(
+            call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp
+        )
+    response.headers[RELAY_HEADER] = "1"
+    return response
+
+
+@contextmanager
+def _reading_ahead(call: Call, mirror: Mirror, path: str) -> Iterator[None]:
+    """Start a walk after the first successful request for a registry entry."""
+    is_first = path.startswith("packages/") and not mirror.cached.is_requested(path)
+    yield
+    if is_first:
+        # rebar3 downloads one tarball at a time. mix is parallel, and would only see more waste.
+        is_serial = client_workarounds.is_rebar3(call.user_agent)
+        mirror.read_ahead.follow(_name(path), with_tarballs=is_serial)
 
 
 async def key_list(call: Call, mirror: Mirror, path: str) -> StreamResponse:
@@ -83,7 +100,8 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
-        found = await merged.package(_name(path))
+        with _reading_ahead(call, mirror, path):
+            found = await merged.package(_name(path))
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _record_response(call, mirror, found.copy, stamp)
@@ -115,6 +133,7 @@ def serve_signed(call: Call, resource: SignedResource, headers: dict[str, str]) 
 async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """A tarball of the upstream, byte for byte."""
     wanted = _archive(path)
+    call.was_read_ahead = mirror.cached.is_unrequested(path)
     # With rules, downstream caches must revalidate so that a new rule takes effect.
     age = REVALIDATE if mirror.rules.rules else FOR_TEN_MINUTES
     response = await _serve(

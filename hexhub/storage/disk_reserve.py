@@ -9,7 +9,12 @@ from __future__ import annotations
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    contextmanager,
+)
 from contextvars import ContextVar
 from enum import IntEnum
 from pathlib import Path
@@ -47,10 +52,19 @@ def cache_purpose() -> Purpose:
     return _cache_purpose.get()
 
 
-@contextmanager
-def caching_on_request() -> Iterator[None]:
+def caching_on_request() -> AbstractContextManager[None]:
     """Let an operator's command, and the downloads that it starts, cache files during a pause."""
-    token = _cache_purpose.set(Purpose.COPY)
+    return _caching_as(Purpose.COPY)
+
+
+def updating_registry() -> AbstractContextManager[None]:
+    """Let registry updates use half of the room for publishing, or a pause would freeze them."""
+    return _caching_as(min(cache_purpose(), Purpose.CACHED_COPY))
+
+
+@contextmanager
+def _caching_as(purpose: Purpose) -> Iterator[None]:
+    token = _cache_purpose.set(purpose)
     try:
         yield
     finally:

@@ -82,7 +82,7 @@ def test_the_totals_equal_the_clients_counts_after_a_graceful_restart(cluster):
             counts["Published here"] += 1
             response = node.request("GET", f"/tarballs/{name}-1.0.0.tar")
             is_cached = response.headers["x-cache"] != "MISS"
-            counts["From the cache" if is_cached else "From the upstream"] += 1
+            counts["From the cache" if is_cached else "Cache misses"] += 1
             counts["Saved"] += len(response.body) * is_cached
 
     for node in (first, third, second):

@@ -45,11 +45,17 @@ class HexUpstream:
             "hexhub_upstream_wait": "60000",
         }
 
-    def publish(self, name, version, *, age=timedelta(days=30), licenses=("MIT",), body=None):
+    def publish(
+        self, name, version, *, age=timedelta(days=30), licenses=("MIT",), body=None, needs=()
+    ):
+        """Each of `needs` is a `wire.Dependency`, or the name of a required package."""
+        needs = (
+            wire.Dependency(each, "~> 1.0") if isinstance(each, str) else each for each in needs
+        )
         body = body or package(name, version, licenses=licenses)
         read, at = tarball.read_metadata(body), self.now() - age
         self._releases.setdefault(name, {})[version] = wire.RegistryRelease(
-            version, read.inner_checksum, read.outer_checksum, published_at=at
+            version, read.inner_checksum, read.outer_checksum, tuple(needs), published_at=at
         )
         self.files[f"/tarballs/{name}-{version}.tar"] = body
         self.files[f"/docs/{name}-{version}.tar.gz"] = docs()

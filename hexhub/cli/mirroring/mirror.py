@@ -54,6 +54,11 @@ upstream_option = click.option(
 )
 
 
+unrequested_option = click.option(
+    "--unrequested", is_flag=True, help="Include the files that only read-ahead has fetched."
+)
+
+
 def select_upstream(options: Options, name: str | None) -> dict[str, str]:
     """Return the query that selects an upstream. Raises Failed if the hub does not have it."""
     if name in (None, PUBLIC):
@@ -410,13 +415,26 @@ async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, b
         return seen, signing_key.public_key_pem(source.key)
 
 
+def _list_files(options: Options, query: dict[str, str], *, unrequested: bool) -> Any:
+    """A node before 0.9.0 has no such files, and may refuse the parameter."""
+    if unrequested and "read_ahead" in options.request("GET", "/mirror/stats", query=query):
+        query = query | {"unrequested": "true"}
+    return options.request("GET", "/mirror/kept", query=query)
+
+
+def _last_use(*rows: dict[str, Any]) -> str:
+    times = (str(row["used_at"])[:16] for row in rows if not row.get("unrequested"))
+    return max(times, default="never")
+
+
 @mirror.command("list")
+@unrequested_option
 @upstream_option
 @as_json
 @click.pass_obj
-def mirror_list(options: Options, upstream: str | None, as_json: bool) -> None:
+def mirror_list(options: Options, unrequested: bool, upstream: str | None, as_json: bool) -> None:
     """List the packages that have cached files."""
-    value = options.request("GET", "/mirror/kept", query=select_upstream(options, upstream))
+    value = _list_files(options, select_upstream(options, upstream), unrequested=unrequested)
     packages: dict[str, list[dict[str, Any]]] = {}
     for row in value:
         kind, _, rest = row["path"].partition("/")
@@ -428,7 +446,7 @@ def mirror_list(options: Options, upstream: str | None, as_json: bool) -> None:
             str(sum(row["path"].startswith("tarballs/") for row in files)),
             str(sum(row["path"].startswith("docs/") for row in files)),
             format_size(sum(row["size"] for row in files)),
-            max(row["used_at"] for row in files)[:16],
+            _last_use(*files),
         )
         for name, files in sorted(packages.items())
     ]
@@ -438,13 +456,16 @@ def mirror_list(options: Options, upstream: str | None, as_json: bool) -> None:
 
 @mirror.command("show")
 @click.argument("package")
+@unrequested_option
 @upstream_option
 @as_json
 @click.pass_obj
-def mirror_show(options: Options, package: str, upstream: str | None, as_json: bool) -> None:
+def mirror_show(
+    options: Options, package: str, unrequested: bool, upstream: str | None, as_json: bool
+) -> None:
     """List the cached files of a package."""
     query = select_upstream(options, upstream) | {"package": package}
-    value = options.request("GET", "/mirror/kept", query=query)
+    value = _list_files(options, query, unrequested=unrequested)
     if not value:
         raise Failed(f"{package} has no cached files", ExitCode.NOT_FOUND)
     rows = [
@@ -452,7 +473,7 @@ def mirror_show(options: Options, package: str, upstream: str | None, as_json: b
             row["path"],
             format_size(row["size"]),
             row["fetched_at"][:16],
-            row["used_at"][:16],
+            _last_use(row),
             (row.get("removed_at") or "")[:16],
         )
         for row in value
@@ -488,6 +509,9 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
         f"refused   {_sums(value['refused'])}",
         f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream",
     ]
+    if (ahead := value.get("read_ahead")) and (ahead["enabled"] or ahead["files"]):
+        share = f", {ahead['used_bytes'] / ahead['bytes']:.0%} used" if ahead["bytes"] else ""
+        lines.append(f"ahead     {format_size(ahead['bytes'])} read ahead{share}")
     show(value, as_json, "\n".join(lines))
 
 
@@ -517,7 +541,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     Exit code 1: some files are damaged.
     """
     query = select_upstream(options, upstream)
-    rows = options.request("GET", "/mirror/kept", query=query)
+    rows = _list_files(options, query, unrequested=True)
 
     def check(row: dict[str, Any]) -> Any:
         body = {"path": row["path"]}
@@ -569,7 +593,7 @@ def mirror_evict(
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
     query = select_upstream(options, upstream)
     value = options.request("POST", "/mirror/evict", query=query, body=body)
-    rows = [(row["path"], format_size(row["size"]), row["used_at"][:16]) for row in value]
+    rows = [(row["path"], format_size(row["size"]), _last_use(row)) for row in value]
     size = format_size(sum(row["size"] for row in value))
     verb = "would be evicted" if dry_run else "evicted"
     show(

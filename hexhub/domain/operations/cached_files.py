@@ -29,6 +29,8 @@ class RowChange:
     row: CachedFile | None
     replaces: bytes | None
     """The checksum of the copy that the writer verified the row against."""
+    if_unrequested: bool = False
+    """Whether a deletion is skipped if any node has served the file."""
 
 
 def row_key(upstream: str, path: str) -> str:
@@ -119,13 +121,31 @@ def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> N
         old = tx.get(CachedFile, key)
         if change.row is not None:
             row = with_path(change.row, key)
+            if old is not None and row.read_ahead_at is not None:
+                row = _merge_read_ahead(tx, old, row)
             if old != row and not is_outdated(row, old, change.replaces):
                 tx.put(row)
+            continue
+        if change.if_unrequested and not (old and is_unrequested(tx, old)):
             continue
         if old:
             tx.delete(old)
         if use := tx.get(CachedFileUse, key):
             tx.delete(use)
+
+
+def is_unrequested(view: View, row: CachedFile) -> bool:
+    """Whether only read-ahead has fetched a file."""
+    return row.read_ahead_at is not None and view.get(CachedFileUse, row.path) is None
+
+
+def _merge_read_ahead(tx: Transaction, old: CachedFile, row: CachedFile) -> CachedFile:
+    """A client's concurrent download counts as a request, but that of a replaced tarball does not."""
+    if old.checksum == row.checksum or not row.path.startswith(EVICTABLE):
+        return msgspec.structs.replace(row, read_ahead_at=old.read_ahead_at)
+    if use := tx.get(CachedFileUse, row.path):
+        tx.delete(use)
+    return row
 
 
 def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
@@ -155,25 +175,31 @@ def unmark_prefetched(tx: Transaction, upstream: str, paths: Iterable[str]) -> N
             tx.delete(mark)
 
 
+def counts_for_quota(row: CachedFile) -> bool:
+    """Whether the quota limits this kind of file."""
+    return row.path.startswith(EVICTABLE) and not row.path.endswith(LISTS)
+
+
 def to_evict(
-    copies: Iterable[tuple[CachedFile, datetime]], size_max: int, prefetched: Container[str]
+    copies: Iterable[tuple[CachedFile, datetime | None]], size_max: int, prefetched: Container[str]
 ) -> list[CachedFile]:
     """Select the least recently used files to evict, so that the rest fit in `size_max`.
 
-    Prefetched files come last. A removed release is never selected: it cannot be fetched again.
+    Unrequested files, which have no time of use, come first, and prefetched ones last. A used
+    release that the upstream removed is never selected: it cannot be fetched again.
     """
-    rows = [
-        (used, row)
-        for row, used in copies
-        if row.path.startswith(EVICTABLE) and not row.path.endswith(LISTS)
-    ]
-    rows.sort(key=lambda each: (each[1].path in prefetched, each[0], each[1].path))
-    over = sum(row.size for _, row in rows) - size_max
+
+    def rank(copy: tuple[CachedFile, datetime | None]) -> tuple[bool, bool, datetime, str]:
+        row, used = copy
+        return used is not None, row.path in prefetched, used or row.fetched_at, row.path
+
+    rows = sorted((each for each in copies if counts_for_quota(each[0])), key=rank)
+    over = sum(row.size for row, _ in rows) - size_max
     chosen = []
-    for _, row in rows:
+    for row, used in rows:
         if over <= 0:
             break
-        if row.removed_at is None:
+        if row.removed_at is None or used is None:
             chosen.append(row)
             over -= row.size
     return chosen

@@ -50,7 +50,7 @@ def count_response(call: Call, response: StreamResponse) -> CounterKey:
     if call.mirrored_package and response.status in (200, 304):
         package = call.mirrored_package if repository == PUBLIC else ""
         size = (response.content_length or 0) if response.status == 200 else 0
-        _count_mirrored_download(hub, state, package, size, 1)
+        _count_mirrored_download(hub, state, package, 0 if call.was_read_ahead else size, 1)
         download = package, str(size)
     return key and (*mirrored_key(key[1], state), *download)
 

@@ -5,6 +5,7 @@ Until then, and while the cluster rejects writes, this node serves them from mem
 
 An index sees only its upstream's rows, and its callers see paths instead of row keys. A lookup
 also omits a file whose admission this node does not accept, so it is fetched again like a new one.
+An unrequested file is omitted while the mirror is offline, and after the upstream has removed it.
 
 The rows are in the table `kept`. A write names the copy that it replaces. If another node replaced
 that copy first, the later download wins.
@@ -15,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import islice, takewhile
 from typing import TYPE_CHECKING
@@ -54,7 +56,9 @@ class CacheIndex:
         clock: Clock,
         upstream: str = PUBLIC,
         accepts: Callable[[CachedFile], bool] = lambda row: True,
+        is_offline: Callable[[], bool] = lambda: False,
     ) -> None:
+        self.is_offline = is_offline
         self._accepts = accepts
         self._clock = clock
         self._store = store
@@ -120,7 +124,9 @@ class CacheIndex:
             self.failing.clear()
             self.changes += 1
             return
-        keys = {key[0] for record, key in change.keys if record is CachedFile}
+        # Offline, a use can reveal a file that was read ahead.
+        tables = (CachedFile, CachedFileUse) if self.is_offline() else (CachedFile,)
+        keys = {key[0] for record, key in change.keys if record in tables}
         paths = [path for key in keys if (path := self.path_of(key)) is not None]
         for path in paths:
             self.invalidate(path)
@@ -137,7 +143,16 @@ class CacheIndex:
     def get(self, path: str) -> CachedFile | None:
         """Return the row of a file that this node may use, including rows not yet written."""
         row = self.get_any(path)
-        return row if row is not None and self._accepts(row) else None
+        return row if row is not None and self.is_usable(row) else None
+
+    def is_usable(self, row: CachedFile) -> bool:
+        """Whether this node may serve a file. Administrators pause the mirror during incidents."""
+        may_be_unsafe = row.read_ahead_at is not None and (row.removed_at or self.is_offline())
+        return self._accepts(row) and not (may_be_unsafe and self.is_unrequested(row))
+
+    def is_unrequested(self, row: CachedFile) -> bool:
+        """Whether only read-ahead has fetched a file."""
+        return row.read_ahead_at is not None and self.recorded_use(row.path) is None
 
     def get_any(self, path: str) -> CachedFile | None:
         """Like `get`, however the file was admitted."""
@@ -190,7 +205,7 @@ class CacheIndex:
 
     def tarballs(self, name: str) -> dict[str, CachedFile]:
         """Return the tarballs of a package that this node may use, by version."""
-        return {key: row for key, row in self.all_tarballs(name).items() if self._accepts(row)}
+        return {key: row for key, row in self.all_tarballs(name).items() if self.is_usable(row)}
 
     def all_tarballs(self, name: str) -> dict[str, CachedFile]:
         """Like `tarballs`, however they were admitted."""
@@ -215,7 +230,7 @@ class CacheIndex:
         """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""
         self.end_store(row)
         current = self.get_any(row.path)
-        if replaces is None and current is not None and not self._accepts(current):
+        if replaces is None and current is not None and not self.is_usable(current):
             replaces = current
         checksum = replaces.checksum if replaces else None
         if not cached_files.is_outdated(row, current, checksum):
@@ -257,11 +272,28 @@ class CacheIndex:
         old = self.get_any(path)
         self._write(path, RowChange(None, old.checksum if old else None))
 
+    def drop_unrequested(self, row: CachedFile) -> None:
+        """Like `drop`, unless a node records a request before the transaction commits."""
+        if self.is_unrequested(row):
+            self._release_waiters(row.path)
+            self._write(row.path, RowChange(None, row.checksum, if_unrequested=True))
+
+    def record_request(self, path: str) -> None:
+        """Turn a file that was read ahead, and its package's entry, into ordinary cached files."""
+        folder, _, file = path.partition("/")
+        entry = [f"packages/{file.partition('-')[0]}"] if folder == "tarballs" else []
+        for row in filter(None, map(self.get, (path, *entry))):
+            if self.is_unrequested(row):
+                self._put_use(row.path, self._clock.now())
+                self._start_flush()  # other nodes must not omit or delete the file
+
     def record_use(self, path: str, now: datetime) -> None:
         """Record the use of a file, at most once an hour."""
         noted = self._noted.get(path)
-        if noted is not None and now - noted < USE_EVERY:
-            return
+        if noted is None or now - noted >= USE_EVERY:
+            self._put_use(path, now)
+
+    def _put_use(self, path: str, now: datetime) -> None:
         self._noted[path] = now
         key = self.key(path)
         self._uses[key] = CachedFileUse(path=key, used_at=now)
@@ -272,8 +304,11 @@ class CacheIndex:
             # Bound memory during a long write outage. A dropped file is fetched again.
             self._waiting.pop(next(iter(self._waiting)))
         if (unwritten := self._waiting.pop(path, None)) is not None:
-            change = RowChange(change.row, unwritten.replaces)  # the table still has that copy
+            change = replace(change, replaces=unwritten.replaces)  # the table still has that copy
         self._waiting[path] = change
+        self._start_flush()
+
+    def _start_flush(self) -> None:
         if self._flushing is None or self._flushing.done():
             self._flushing = asyncio.get_running_loop().create_task(self._flush_soon())
 
@@ -303,12 +338,15 @@ class CacheIndex:
         return await self._write_pending()
 
     async def commit(self, paths: Iterable[str]) -> None:
-        """Write the pending rows of these stored files. Raises ClusterError."""
+        """Write the pending rows and first requests of these stored files. Raises ClusterError."""
         for path in paths:
             while path in self._waiting:
                 async with self._writing:
                     if path in self._waiting:
                         await self._write_rows(self._next_batch())
+            use, row = self._uses.get(self.key(path)), self.get_any(path)
+            if use is not None and row is not None and row.read_ahead_at is not None:
+                await self._store.transact(cached_files.record_uses, [use])
 
     async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""
@@ -376,7 +414,7 @@ class CacheIndex:
             if self.get_any(path) != row:  # the table had a newer row
                 self.invalidate(path)
         elif row is not None:
-            self._waiting[path] = RowChange(latest.row, row.checksum)
+            self._waiting[path] = replace(latest, replaces=row.checksum)
 
     async def flush_uses(self) -> None:
         """Write pending times of use, unless a running flush will include them."""

@@ -115,12 +115,14 @@ class Downloader:
             accept=policy.accept,
             urgent=old is None or lost or policy.is_list or policy.is_urgent,
             progress=(progress or Progress()) if policy.is_archive else None,
+            is_read_ahead=policy.is_read_ahead,
         )
         try:
             # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
             row = await request(etag=etag, unchanged=unchanged) or await request()
         except NotFound:
-            self._failures.record(path).absent_until = self._now() + policy.absent
+            if not policy.is_read_ahead:
+                self._failures.record(path).absent_until = self._now() + policy.absent
             raise
         except HubError as error:
             if policy.is_signed and isinstance(error, SignatureFailure):
@@ -128,13 +130,14 @@ class Downloader:
             # A cached failure would make clients receive the previous file, which is outdated.
             # Room for a temporary copy can return with the end of any response.
             if not (served or isinstance(error, StorageFull)):
-                self._note_failure(path, error)
+                self._note_failure(path, policy, error)
             raise
         assert row is not None
         return row
 
-    def _note_failure(self, path: str, error: HubError) -> None:
-        self._failures.add_error(path, error)
+    def _note_failure(self, path: str, policy: CachePolicy, error: HubError) -> None:
+        if not policy.is_read_ahead:
+            self._failures.add_error(path, error)
         if isinstance(error, BadUpstreamResponse):
             self._answers["refused"] += 1
             structlog.get_logger().warning(

@@ -46,6 +46,7 @@ ACTIVE_S = peer_channel.ACTIVE_S
 """A member that replied within this time is only busy, and repeated requests would add load."""
 OLD_MEMBER_S = 60.0
 """How long a member is assumed not to support channels, which an upgrade changes."""
+READ_AHEAD_WAIT_S = 60.0
 ANY_AGE = datetime.fromtimestamp(0, UTC)
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
@@ -66,6 +67,10 @@ class FetchRequest(msgspec.Struct, frozen=True):
     """Queries a running download instead. `path` is empty, so members before 0.8.0 fetch nothing."""
     is_link_busy: bool = False
     """Reports instead that the caller is receiving a slow archive. `path` is empty."""
+    is_rate_limited: bool = False
+    """Reports instead that the caller received a 429. `path` is empty."""
+    read_ahead: bytes = b""
+    """Delegates an encoded step of a walk instead. `path` is empty."""
 
 
 class ValidatedFile(msgspec.Struct, frozen=True):
@@ -88,6 +93,7 @@ class FetchReply(msgspec.Struct, frozen=True):
     missing: bool = False
     idle_s: float | None = None
     """The reply to `progress_of`: the time since that download last advanced."""
+    read_ahead: bytes = b""
 
 
 Get: TypeAlias = Callable[[FetchRequest], Awaitable[ValidatedFile]]
@@ -130,6 +136,8 @@ class FetchCoordinator:
         self._reported_at = -math.inf
         self.on_link_busy: Callable[[], None] = lambda: None
         """Receives the other members' `report_busy_link`."""
+        self.on_rate_limit: Callable[[], None] = lambda: None
+        self.on_read_ahead: Callable[[bytes], Awaitable[bytes]] | None = None
         streams.serve(self._service, self._serve)
 
     async def fetch(
@@ -158,19 +166,32 @@ class FetchCoordinator:
 
     def report_busy_link(self) -> None:
         """Notify the other voters of a slow archive, which may delay their requests too."""
+        if self._clock.monotonic() - self._reported_at >= self._clock.timings.peer_progress_s:
+            self._reported_at = self._clock.monotonic()
+            self._report(_encode(FetchRequest("", None, is_link_busy=True)))
 
+    def report_rate_limit(self) -> None:
+        """Notify the other voters of a 429. They usually share this node's public IP address."""
+        self._report(_encode(FetchRequest("", None, is_rate_limited=True)))
+
+    def _report(self, message: bytes) -> None:
         async def send(member: str) -> None:
             with suppress(*_SEND_ERRORS):
                 async with asyncio.timeout(self._clock.timings.peer_fetch_s):
-                    await self._send(member, _encode(FetchRequest("", None, is_link_busy=True)))
+                    await self._send(member, message)
 
-        if self._clock.monotonic() - self._reported_at < self._clock.timings.peer_progress_s:
-            return
-        self._reported_at = self._clock.monotonic()
         voters = {each.name for each in self._members() if each.reachable and not each.replica}
         if self._me in voters:  # a replica is usually at another site
             for member in voters - {self._me}:
-                self._reports.start(member, partial(send, member))
+                self._reports.start((member, message), partial(send, member))
+
+    async def delegate_read_ahead(self, member: str, step: bytes) -> bytes:
+        """Return a step's encoded result, or nothing. A member may delay it, which is no fault."""
+        with suppress(*_SEND_ERRORS):
+            async with asyncio.timeout(READ_AHEAD_WAIT_S):
+                request = _encode(FetchRequest("", None, read_ahead=step))
+                return _answer.decode(await self._send(member, request)).read_ahead
+        return b""
 
     async def cached_copy(self, member: str, path: str) -> ValidatedFile | None:
         """Return a member's copy of a file, which it does not revalidate."""
@@ -357,6 +378,11 @@ class FetchCoordinator:
         if ask.is_link_busy:
             self.on_link_busy()
             return FetchReply()
+        if ask.is_rate_limited:
+            self.on_rate_limit()
+            return FetchReply()
+        if ask.read_ahead and self.on_read_ahead is not None:
+            return FetchReply(read_ahead=await self.on_read_ahead(ask.read_ahead))
         if ask.progress_of:
             progress = self._progress_of(ask.progress_of)
             return FetchReply(idle_s=progress.idle_s if progress else None)

@@ -27,6 +27,7 @@ import structlog
 from hexhub.clock import Clock
 from hexhub.errors import (
     BadUpstreamResponse,
+    HubError,
     NotFound,
     Unavailable,
     Unreachable,
@@ -148,6 +149,8 @@ class FileCache:
 
     def record_use(self, copy: CacheResult, policy: CachePolicy) -> None:
         """Count a result of `find` as a use of the file."""
+        if copy.row.read_ahead_at is not None:
+            self._index.record_request(copy.row.path)
         if copy.state != "miss" or policy.fresh is not None:  # the row has the time of a download
             self._index.record_use(copy.row.path, self.now())
 
@@ -156,6 +159,10 @@ class FileCache:
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no use."""
         return await self.find(path, policy, newer_than, patient=True)
+
+    async def read_ahead(self, path: str, policy: CachePolicy) -> CachedFile:
+        """Download a missing file on this node, or join its fetch. Raises like `get`."""
+        return await shield(self._start_fetch(path, policy, FETCHES_MAX // 2, None).outcome)
 
     async def refresh(
         self,
@@ -273,6 +280,10 @@ class FileCache:
             return await wait_for(fetch, policy.wait_s, policy.slow_wait_s)
         except TimeoutError:
             raise still_fetching() from None
+        except HubError:
+            if not fetch.is_read_ahead:
+                raise
+        return await self._fetch_on_miss(path, policy)  # read-ahead makes only one attempt
 
     async def revalidate(
         self,
@@ -349,7 +360,8 @@ class FileCache:
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
             progress = Progress() if policy.is_archive else None
-            fetch = self.running.by_path[path] = Fetch(outcome, loop.time(), peer_max_age, progress)
+            fetch = Fetch(outcome, loop.time(), peer_max_age, progress, policy.is_read_ahead)
+            self.running.by_path[path] = fetch
             self._spawn(self._run(path, policy, outcome, peer_max_age))
         return fetch
 

@@ -55,6 +55,8 @@ class PeerFetcher:
         self, path: str, policy: CachePolicy, refusal: NotFound
     ) -> ValidatedFile | None:
         """Fetch a listed file through another voter, after a 403 or 404 for this node."""
+        if policy.is_read_ahead:
+            return None
         may_exist = (
             isinstance(refusal, AccessDenied)
             and path.startswith("packages/")

@@ -71,6 +71,8 @@ class CachePolicy:
     """Whether the hub verifies the file's own signature."""
     has_headers: bool = False
     """Whether the upstream's headers are recorded for `HeaderRelay`."""
+    is_read_ahead: bool = False
+    """Whether no client has requested the file. A failure then has no effect on clients."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
 

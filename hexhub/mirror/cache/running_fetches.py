@@ -27,6 +27,7 @@ class Fetch:
     """The age up to which it accepts the responsible member's copy; None if it accepts none."""
     progress: Progress | None
     """None unless the file is an archive."""
+    is_read_ahead: bool
     waits: set[asyncio.Timeout] = field(default_factory=set)
 
 

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import nullcontext
 from datetime import datetime
 from functools import partial
+
+from msgspec.structs import replace
 
 from hexhub.clock import Clock
 from hexhub.errors import (
@@ -21,14 +24,14 @@ from hexhub.mirror.cache.policies import (
     CachePolicy,
     Verified,
 )
-from hexhub.mirror.cache.rejections import Rejections
+from hexhub.mirror.cache.rejections import LISTS, Rejections
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk_reserve import Purpose, cache_purpose
+from hexhub.storage.disk_reserve import Purpose, cache_purpose, updating_registry
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unstored import HELD_FOR_S, OpenFile
 
@@ -88,11 +91,20 @@ class FileStorer:
             if policy.is_signed:
                 self._rejections.add(path, fetched, error)
             raise
-        row = self._row_of(path, fetched, self._now(), verified)
+        row = self._with_origin(self._row_of(path, fetched, self._now(), verified), policy)
         await self._store_and_index(row, fetched.held, old, settle, early=policy.early)
         if lost and old is not None:
             self._storage.damage.discard(old.checksum)
         return row
+
+    def _with_origin(self, row: CachedFile, policy: CachePolicy) -> CachedFile:
+        if (previous := self._index.get_any(row.path)) is not None:
+            return replace(row, read_ahead_at=previous.read_ahead_at)  # a refresh is no request
+        return replace(
+            row,
+            read_ahead_at=row.fetched_at if policy.is_read_ahead else None,
+            is_first_copy=row.path.startswith("packages/"),
+        )
 
     def _row_of(
         self, path: str, fetched: Fetched, at: datetime, verified: Verified | None
@@ -128,8 +140,10 @@ class FileStorer:
             self._index.begin_store(row)
             settle(row)
 
+        is_update = old is not None and row.path.startswith("packages/")
         try:
-            await self._store_or_serve(row, held, serve if settle else None, early=early)
+            with updating_registry() if is_update or row.path in LISTS else nullcontext():
+                await self._store_or_serve(row, held, serve if settle else None, early=early)
         except BaseException:
             self._index.end_store(row)
             raise

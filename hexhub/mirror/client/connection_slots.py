@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Literal, TypeAlias, get_args
 
-Lane: TypeAlias = Literal["urgent", "small archive", "archive", "background"]
+Lane: TypeAlias = Literal["urgent", "small archive", "archive", "background", "read-ahead"]
 """In the order of admission."""
 
 
@@ -16,6 +16,7 @@ class ConnectionSlots:
     """Urgent requests are admitted first, and each other lane leaves a quarter of the slots free.
 
     Otherwise, a miss would wait for a slow revalidation or archive before its own request starts.
+    Read-ahead waits while half of all slots are in use.
     """
 
     def __init__(self, limit: int) -> None:
@@ -56,7 +57,8 @@ class ConnectionSlots:
     def _admit(self) -> None:
         for lane, queue in self._queues.items():
             limit = self.size(lane)
-            while queue and self._held[lane] < limit and sum(self._held.values()) < self._limit:
+            total = max(1, self._limit // 2) if lane == "read-ahead" else self._limit
+            while queue and self._held[lane] < limit and sum(self._held.values()) < total:
                 admitted = queue.popleft()
                 if not admitted.done():
                     self._held[lane] += 1

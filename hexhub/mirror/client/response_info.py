@@ -11,6 +11,8 @@ from yarl import URL
 
 Headers: TypeAlias = tuple[tuple[str, str], ...]
 
+RELAY_HEADER = "X-HexHub-Relay"
+"""Marks the registry files of a hub's transparent mirror, since 0.9.0."""
 HUB_HEADER = "X-HexHub-Registry"
 """Marks the registry resources that a hub has signed itself, since 0.6.0."""
 FAILURE_HEADER = "X-HexHub-Signature-Failure"

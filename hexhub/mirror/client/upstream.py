@@ -10,7 +10,14 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, suppress
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    AsyncExitStack,
+    ExitStack,
+    nullcontext,
+    suppress,
+)
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -30,11 +37,12 @@ from hexhub.errors import (
 from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.health.member_health import Watch, unwatched
 from hexhub.mirror.client import hub_wait, refusal_messages, response_info, retries
+from hexhub.mirror.client.circuit import Circuit
 from hexhub.mirror.client.connection_slots import ConnectionSlots, Lane
 from hexhub.mirror.client.latency import Latency
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched, receive
-from hexhub.mirror.client.response_info import HUB_HEADER, ResponseInfo
+from hexhub.mirror.client.response_info import HUB_HEADER, RELAY_HEADER, ResponseInfo
 from hexhub.mirror.client.retries import Retryable
 from hexhub.mirror.client.site_circuit import SiteCircuit
 from hexhub.mirror.client.time_limits import TimeLimits
@@ -50,6 +58,8 @@ PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "public_key"}
 """An upstream hub responds to these without its own upstream. A 404 is a response too."""
 REDIRECTS_MAX = 3
+READ_AHEAD_PAUSE_S = 3600.0
+"""After a 429, the remaining rate limit belongs to clients."""
 GONE = frozenset({403, 404, 410})
 """Object stores return 403 for a key that does not exist."""
 
@@ -75,6 +85,8 @@ class UpstreamSettings:
     connections: int = 32
     polling: bool = True
     """Whether the signed lists are polled while the mirror is in use."""
+    read_ahead: int = 0
+    """The bytes per minute for files that no client has requested yet."""
     wants_tls: bool = False
     """Whether HEXHUB_UPSTREAM_VERIFY is `tls`."""
     ca_file: Path | None = None
@@ -141,6 +153,9 @@ class Upstream:
         """The breaker that health checks and metrics report."""
         self.list_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
         """For `names` and `versions`, so that failing polls cannot stop downloads either."""
+        self._read_ahead_circuit = Circuit(now, single_probe=False)
+        self._read_ahead_resumes_at = 0.0
+        self.on_rate_limit: Callable[[], None] = lambda: None
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
@@ -149,6 +164,7 @@ class Upstream:
         self.valid_entries = 0
         """Those of them that are a package's registry entry."""
         self.has_sent_hub_header = False
+        self.has_sent_relay_header = False
         self.watch: Watch = unwatched
         self.spool = spool
         self._refusals = refusal_messages.RefusalLog(settings.name, clock)
@@ -182,6 +198,25 @@ class Upstream:
         """Whether a site's latest requests took more than half of `wait_s`."""
         return self._latencies[site].slow
 
+    @property
+    def has_spare_capacity(self) -> bool:
+        """Whether the upstream and the link are well enough for requests that no client awaits."""
+        return (
+            not self.settings.offline
+            and self.circuit.state == "closed"
+            and self._read_ahead_circuit.state != "open"
+            and self._clock.monotonic() >= self._read_ahead_resumes_at
+            and not (self.is_slow("repo") or self.limits.is_link_busy)
+        )
+
+    def spare_connection(self) -> AbstractAsyncContextManager[None]:
+        """Hold a connection for read-ahead. Its fetch starts afterwards, so no client joins a queue."""
+        return self._slots.hold("read-ahead")
+
+    def pause_read_ahead(self) -> None:
+        """React to a 429 for this node or another member."""
+        self._read_ahead_resumes_at = self._clock.monotonic() + READ_AHEAD_PAUSE_S
+
     def measure(self, site: Site, path: str) -> AbstractContextManager[Callable[[], None]]:
         """Time a request for `is_slow`. Call the yielded function when it has a response."""
         threshold_s = max(self.settings.wait_s / 2, self._clock.timings.slow_upstream_min_s)
@@ -199,11 +234,13 @@ class Upstream:
         urgent: bool = True,
         unchanged: Callable[[ResponseInfo], T | None] = lambda info: None,
         progress: Progress | None = None,
+        is_read_ahead: bool = False,
     ) -> T | None:
         """Fetch a file and return `take(body)`, or `unchanged(info)` if it still matches `etag`.
 
         A request that is not `urgent` waits while urgent ones need the connections. An archive has
-        a `progress`, and outlasts the default timeout for as long as it advances.
+        a `progress`, and outlasts the default timeout for as long as it advances. Read-ahead
+        holds a `spare_connection`, makes one attempt, and has its own circuit breaker.
         Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
         """
         if self.settings.offline:
@@ -217,12 +254,12 @@ class Upstream:
 
         async def send() -> T | None:
             lane: Lane = "urgent" if urgent else "background"
-            if progress is not None:
+            if progress is not None and not is_read_ahead:
                 lane = await self._archive_lane(site, path, progress)
             async with AsyncExitStack() as stack:
-                async with self._slots.hold(lane):
+                async with nullcontext() if is_read_ahead else self._slots.hold(lane):
                     fetched = await self._tracked_request(
-                        site, path, stack, size_max, headers, progress
+                        site, path, stack, size_max, headers, progress, is_read_ahead
                     )
                 if isinstance(fetched, ResponseInfo):
                     result = unchanged(fetched)
@@ -233,8 +270,13 @@ class Upstream:
             return result
 
         try:
+            if is_read_ahead:
+                with self._read_ahead_circuit.guard():
+                    return await send()
             return await retries.retry(send, self.settings, self._clock)
         except Retryable as failed:
+            if is_read_ahead:
+                raise self._read_ahead_circuit.give_up("the upstream", failed, 0) from None
             circuit = self._circuit(site, path)
             raise circuit.give_up_on(path, failed, self.settings.retry_delay_s) from None
 
@@ -367,6 +409,7 @@ class Upstream:
         size_max: int,
         headers: dict[str, str],
         progress: Progress | None,
+        is_read_ahead: bool,
     ) -> Fetched | ResponseInfo:
         """Send a request, count its result and report it to the circuit breaker.
 
@@ -378,7 +421,7 @@ class Upstream:
                 tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}),
                 ExitStack() as watching,
             ):
-                suspect = watching.enter_context(self.watch())
+                suspect = watching.enter_context(unwatched() if is_read_ahead else self.watch())
                 traced = headers | tracing.external_context_headers()
                 try:
                     # Once an archive advances, only its failure is suspicious.
@@ -389,7 +432,8 @@ class Upstream:
                     raise
 
         try:
-            result = await self._circuit(site, path).send(path, request)
+            circuit = self._circuit(site, path)
+            result = await (request() if is_read_ahead else circuit.send(path, request))
         except Retryable:
             self.results["failed"] += 1
             raise
@@ -430,9 +474,13 @@ class Upstream:
                     responded()
                     end_wait(response.status)
                     self.has_sent_hub_header |= HUB_HEADER in response.headers
+                    self.has_sent_relay_header |= RELAY_HEADER in response.headers
                     info = response_info.describe(url, redirects, response.headers)
                     if response.status == 304 and "If-None-Match" in headers:
                         return info
+                    if response.status == 429 and site == "repo":
+                        self.pause_read_ahead()
+                        self.on_rate_limit()
                     self._check(response)
                     return await receive(response, info, self.spool, stack, size_max, count)
         except TooLarge:

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 
 from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.formats.packages.version import Requirement, Version
-from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository import registry as wire, resolution
 from hexhub.schema import PUBLIC
 
 STEPS_MAX = 20_000
@@ -50,12 +49,8 @@ class _Search:
     async def candidates(self, name: str) -> list[tuple[Version, wire.RegistryRelease]]:
         """Return a package's releases in Hex's order of preference: stable first, then highest."""
         if name not in self._candidates:
-            found = []
-            for release in await self._load(name):
-                with suppress(Malformed):
-                    found.append((Version.parse(release.version), release))
-            found.sort(key=lambda each: (not each[0].pre, each[0].sort_key), reverse=True)
-            self._candidates[name] = found
+            found = resolution.candidates(await self._load(name))
+            self._candidates[name] = [(Version.parse(each.version), each) for each in found]
         return self._candidates[name]
 
     async def extend(

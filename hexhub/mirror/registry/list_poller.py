@@ -28,6 +28,7 @@ from hexhub.mirror.signatures.signed_lists import SignedLists
 from hexhub.runtime.task_runner import Task, describe
 
 if TYPE_CHECKING:
+    from hexhub.mirror.cache.cache_index import CacheIndex
     from hexhub.mirror.client.upstream import Upstream
     from hexhub.mirror.registry.verified_files import VerifiedFiles
     from hexhub.schema import CachedFile
@@ -48,6 +49,12 @@ USE_MARKER = "versions"
 """The file whose replicated time of last use stands for the whole mirror."""
 AGREEMENTS_MAX = 30_000
 PACKAGES = "packages/"
+
+
+def is_recently_used(index: CacheIndex, path: str, now: datetime) -> bool:
+    """Whether a client requested a file from any node in the last week."""
+    used_at = index.recorded_use(path)
+    return used_at is not None and now - used_at < IDLE_AFTER
 
 
 class ListPoller:
@@ -127,7 +134,9 @@ class ListPoller:
             return None
         try:
             listed = polled.package(name)
-            agreement = list_agreement.compare(package, listed, row.fetched_at)
+            agreement = list_agreement.compare(
+                package, listed, row.fetched_at, is_hexpm=self._files.trust.has_hexpm_key
+            )
         except BadUpstreamResponse:
             agreement = list_agreement.DIFFERS
         self._agreements[name] = (self._fingerprint(name, row), agreement)

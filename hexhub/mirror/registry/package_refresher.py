@@ -7,6 +7,7 @@ on this task: a package that the lists do not confirm is revalidated when it is 
 
 from __future__ import annotations
 
+import asyncio
 import heapq
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,8 +17,10 @@ from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
-from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller
+from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller, is_recently_used
+from hexhub.mirror.signatures.verification import REVERTIBLE
 from hexhub.runtime.task_runner import Task, for_each
+from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.registry.verified_files import VerifiedFiles
@@ -27,12 +30,14 @@ AFTER_USE = timedelta(minutes=10)
 """A used package is revalidated if its last validation is older than this."""
 REVALIDATE_AFTER = timedelta(minutes=50)
 """The interval for packages that were used within `IDLE_AFTER`. It precedes `CONFIRMS_FOR`."""
+WHILE_YOUNG = timedelta(seconds=55)
+"""The interval while a release can be replaced. Clients would wait for a copy of twice that age."""
 SCAN_EVERY = timedelta(minutes=2)
 RETRY_MIN = timedelta(seconds=25)
 RETRY_MAX = timedelta(hours=12)
 """Backoff for a package that still differs after a refresh, as when a CDN lags."""
 BATCH_MAX = 200
-"""Limit per run on changed packages, on just used ones, and on overdue ones."""
+"""Limit per run on changed packages, on young ones, on just used ones, and on overdue ones."""
 CONCURRENCY = 4
 BATCH_ROWS = 50
 IDLE_RUN_S = 300.0
@@ -54,6 +59,8 @@ class PackageRefresher:
         self._attempts: dict[str, datetime] = {}
         """The last attempt for each overdue package, so that failing ones starve no others."""
         self._next_scan: datetime | None = None
+        self.finished = asyncio.Event()
+        """Set after each run of the task."""
 
     def task(self) -> Task:
         """A separate task, so that slow refreshes never delay a poll."""
@@ -67,9 +74,12 @@ class PackageRefresher:
             coordinator = self._cache.peers.coordinator
             if coordinator is None or coordinator.is_refresher():
                 await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
+            refresh_young = partial(self._refresh, max_age=WHILE_YOUNG)
+            await for_each(await self._young(), refresh_young, CONCURRENCY)
             await for_each(self._used(), partial(self._refresh, max_age=AFTER_USE), CONCURRENCY)
             await for_each(await self._overdue(), self._refresh_overdue, CONCURRENCY)
         await self._files.index.flush_uses()
+        self.finished.set()
 
     async def _due(self) -> list[str]:
         """Return the packages that a revalidation could bring into agreement with the lists."""
@@ -90,6 +100,20 @@ class PackageRefresher:
         if agreement.confirms(self._cache.freshness.checked_at(row)):
             return False
         return agreement.settled_at <= self._cache.now()
+
+    async def _young(self) -> list[str]:
+        """Return the recently used packages that the lists cannot confirm yet."""
+        index, now, found = self._files.index, self._cache.now(), []
+        if index.upstream != PUBLIC:  # a vendor may meter requests
+            return []
+        async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
+            for row in rows:
+                if now - row.fetched_at >= REVERTIBLE or not is_recently_used(index, row.path, now):
+                    continue
+                agreement = await self._poller.agreement(row)
+                if agreement and agreement.is_young(at := self._cache.freshness.checked_at(row)):
+                    found.append((at, row.path))
+        return [path for _, path in heapq.nsmallest(BATCH_MAX, found)]
 
     async def _overdue(self) -> list[str]:
         """Return the recently used packages that the lists will soon stop confirming."""

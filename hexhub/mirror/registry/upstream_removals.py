@@ -281,7 +281,7 @@ class UpstreamRemovals:
         )
 
     def mark_files(self, record: UpstreamRemoval) -> bool:
-        """Mark a removed release's tarball and evict its docs. Return whether it has a tarball."""
+        """Mark a removed release's tarball and evict its docs. Return whether it is retained."""
         docs = f"docs/{record.package}-{record.version}.tar.gz"
         if self._index.get(docs) is not None:
             self._cache.evict(docs)
@@ -293,7 +293,7 @@ class UpstreamRemovals:
             return False
         if row.removed_at is None:
             self._index.put(msgspec.structs.replace(row, removed_at=record.confirmed_at))
-        return True
+        return not self._index.is_unrequested(row)
 
     async def evict_if_removed(self, row: CachedFile, error: NotFound) -> bool:
         """Whether the signed lists confirm an upstream 404 for a package or API response.

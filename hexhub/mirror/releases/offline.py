@@ -116,7 +116,7 @@ class OfflineRegistry:
             for row in rows:
                 file = row.path.removeprefix(TARBALLS).removesuffix(".tar")
                 name, _, version = file.partition("-")
-                if name in entries and row.removed_at is None and self._files.trust.accepts(row):
+                if name in entries and row.removed_at is None and self._files.index.is_usable(row):
                     cached.setdefault(name, set()).add(version)
         for name, versions in cached.items():
             if path == "versions" and len(versions) > 1:

@@ -47,6 +47,10 @@ class PackageVerdicts:
     error: HubError | None = None
     until: datetime | None = None
 
+    def blocks(self, version: str) -> bool:
+        """Whether a release is known to be blocked."""
+        return version in self.blocked and version not in self.unchecked
+
 
 @dataclass(frozen=True, slots=True)
 class ReleaseVerdict:
@@ -160,6 +164,8 @@ class UpstreamVerdicts:
         rules, package = self.rules, known.entry
         if package is None or not package.releases or not rules.rules:
             return PackageVerdicts({})
+        if download and rules.asks_for_licenses:
+            self._request_license(package)
         own: Mapping[str, Licenses] = {}
         fallback, error, guessed = None, None, frozenset[str]()
         has_licenses = True
@@ -184,7 +190,8 @@ class UpstreamVerdicts:
                     guessed = frozenset(each.version for each in unknown)
         source = (known.revision, tuple(own.items()), fallback, self._active.changes)
         build = partial(self._evaluate, rules, replace(package, licenses=fallback), own)
-        blocked = await self._memo.get((known.name, download), source, self._active.now(), build)
+        key = (known.name, download and rules.asks_for_licenses)
+        blocked = await self._memo.get(key, source, self._active.now(), build)
         unchecked = frozenset(each for each in guessed if _is_by_license(blocked.get(each)))
         if outdated := self._blocked_upstream(known) - blocked.keys():
             blocked = dict(blocked)
@@ -194,6 +201,18 @@ class UpstreamVerdicts:
                     blocked[version] = verdict
         until = self._until(known, next_expiry(blocked), has_licenses=has_licenses)
         return PackageVerdicts(blocked, unchecked, error if unchecked else None, until)
+
+    def _request_license(self, package: wire.RegistryPackage) -> None:
+        """An export must have the tarball that a license rule needs, even if it was read ahead."""
+        version = upstream_licenses.newest(package).version
+        if self.rules.needs_licenses(package.name, version):
+            self._files.index.record_request(f"tarballs/{package.name}-{version}.tar")
+
+    async def had_cooldown(self, package: wire.RegistryPackage, at: datetime) -> bool:
+        """Whether any release was too young for the current cooldown rules at an earlier time."""
+        rules = RuleSet([each for each in self.rules.rules if each.kind == "cooldown"])
+        blocked = await self._files.on_thread(lambda: evaluation.blocked(rules, package, at))
+        return next_expiry(blocked) is not None
 
     async def _evaluate(
         self, rules: RuleSet, package: wire.RegistryPackage, own: Mapping[str, Licenses]

@@ -59,10 +59,11 @@ class CacheImport:
         """
         policy = await self._cache_policy(path)
         async with self._lock:
-            if path.startswith(PACKAGES):
-                return await self._add_package(path, policy, fetched, at)
-            if path.startswith(("tarballs/", "docs/")):
-                return await self._add_archive(path, policy, fetched, at)
+            if path.startswith((PACKAGES, "tarballs/", "docs/")):
+                add = self._add_package if path.startswith(PACKAGES) else self._add_archive
+                result = await add(path, policy, fetched, at)
+                self._index.record_request(path)
+                return result
             before = self._lists_validated_at()
             if path in LISTS:
                 policy = replace(policy, verify=self._verify_list)

@@ -68,8 +68,8 @@ class PrefetchedFiles:
         found = []
         for path in await self.paths():
             await asyncio.sleep(0)
-            resource = resource_path.parse(path)
-            if resource is None or self._index.get(path) is not None:
+            resource, row = resource_path.parse(path), self._index.get(path)
+            if resource is None or (row is not None and not self._index.is_unrequested(row)):
                 continue
             status = await self._releases.cached(resource.name, resource.version)
             if status.state is not State.REMOVED and not self._names.withheld_among(

@@ -37,7 +37,8 @@ from hexhub.storage.disk_reserve import caching_on_request
 routes = Routes(operator_pipeline)
 
 CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
-    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool}"""
+    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool,
+    unrequested: bool}"""
 
 EVICTION_BATCH_MAX = 1000
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
@@ -72,6 +73,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "checked_at": mirror.cache.freshness.validated_at(row),
         "used_at": mirror.cached.last_used(row),
         "tls_only": is_tls_only(row),
+        "unrequested": mirror.cached.is_unrequested(row.path),
     }
 
 
@@ -82,16 +84,16 @@ def _result(path: str, status: str, why: str = "") -> dict[str, object]:
 @routes.get("/mirror/kept", allow=READ)
 @Spec(returns=[CACHED_FILE], query=UPSTREAM, paginated=True)
 async def list_cached(
-    call: Call, *, package: Query[str | None], after: Query[str | None]
+    call: Call, *, package: Query[str | None], after: Query[str | None], unrequested: Query[bool]
 ) -> StreamResponse:
-    """Every cached file, or those of one package."""
+    """Every cached file, or those of one package. `unrequested` adds those that were read ahead."""
     mirror, package = _select_package(call, package)
     if package:
         await typed_packages.suggest_in_header(
             call, viewers.UNRESTRICTED, mirror.upstream.name, package
         )
     with call.hub.store.view() as view:
-        rows = mirror.cached.scan(view, after or "")
+        rows = mirror.cached.scan(view, after or "", unrequested=unrequested)
         rows = (row for row in rows if package is None or _belongs_to_package(row, package))
         return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
 
@@ -184,7 +186,7 @@ async def evict(
     elif package is not None:
         rows = [
             row
-            async for batch in mirror.cached.batches()
+            async for batch in mirror.cached.batches(unrequested=True)
             for row in batch
             if _belongs_to_package(row, package)
         ]
@@ -263,6 +265,7 @@ async def list_rejected(call: Call) -> object:
 @routes.get("/mirror/stats", allow=READ)
 @Spec(
     returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
+    read_ahead: {enabled: bool, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, under_way=in_flight: int}}""",
@@ -286,6 +289,10 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
     return {
         "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
         "quota": mirror.quota,
+        "read_ahead": {
+            "enabled": mirror.read_ahead.allowance.is_enabled,
+            **asdict(await mirror.cached.read_ahead_totals()),
+        },
         "removed_upstream": mirror.cached.removed_count,
         "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
         "refused": dict(mirror.active_rules.refused),

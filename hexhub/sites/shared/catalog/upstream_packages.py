@@ -70,7 +70,7 @@ def _tarball_path(release: Release) -> str:
 
 def is_cached(call: Call, release: Release) -> bool:
     mirror = call.hub.mirror
-    return mirror is not None and mirror.cached.get(_tarball_path(release)) is not None
+    return mirror is not None and mirror.cached.is_requested(_tarball_path(release))
 
 
 async def cache_tarball(call: Call, release: Release) -> bytes:

@@ -83,7 +83,7 @@ def _withholds(before: Claims, after: Claims) -> bool:
 
 
 def _if_withheld(hub: Hub, before: Claims, after: Claims) -> list[str]:
-    is_cached = hub.mirror is not None and hub.mirror.cached.get(ENTRIES + before.name) is not None
+    is_cached = hub.mirror is not None and hub.mirror.cached.is_requested(ENTRIES + before.name)
     return [before.name] if is_cached and _withholds(before, after) else []
 
 

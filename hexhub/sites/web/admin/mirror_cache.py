@@ -103,6 +103,7 @@ async def list_cached(call: Call) -> StreamResponse:
         files=sum(each.files for each in by_name.values()) + registry.files,
         packages=len(by_name),
         registry=registry,
+        read_ahead=await mirror.cached.read_ahead_totals(),
         removed=sum(each.removed for each in by_name.values()),
     )
 
@@ -118,7 +119,7 @@ def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
 async def show(call: Call) -> StreamResponse:
     """Show the cached files of a package by version."""
     mirror, name = require_mirror(call), call.path["name"]
-    rows = {row.path: row for row in _rows(call.hub, {name})}
+    rows = {row.path: row for row in _requested_rows(call, name)}
     if not rows:
         raise NotFound(f"Package {name[:100]} is not cached.")
     return pipeline.page(
@@ -174,6 +175,11 @@ def _version(
         "fetched": max(row.fetched_at for row in there),
         "used": max(mirror.cached.last_used(row) for row in there),
     }
+
+
+def _requested_rows(call: Call, name: str) -> list[CachedFile]:
+    cached = require_mirror(call).cached
+    return [row for row in _rows(call.hub, {name}) if not cached.is_unrequested(row.path)]
 
 
 def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
@@ -304,5 +310,5 @@ async def evict_version(call: Call) -> StreamResponse:
     await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
-    left = _rows(call.hub, {name})
+    left = _requested_rows(call, name)
     return pages.redirect(f"/admin/kept/{name}" if left else "/admin/kept")

@@ -16,7 +16,7 @@ from hexhub.sites.web.common import chart
 from hexhub.sites.web.common.formatting import short, size
 
 PACKAGES_SHOWN = 10
-DOWNLOADS = {CACHE: "From the cache", UPSTREAM: "From the upstream", HOSTED: "Published here"}
+DOWNLOADS = {CACHE: "From the cache", UPSTREAM: "Cache misses", HOSTED: "Published here"}
 REFUSALS = {name: name.capitalize() for name in daily_usage.REFUSALS}
 STORAGE = {CACHE: "Cached files", HOSTED: "Published tarballs"}
 

@@ -83,3 +83,15 @@ def test_compact_entries_behave_like_a_dictionary():
         assert [entries.get(name) for name in names] == [new.get(name) for name in names]
         changed = {name for name in names if old.get(name) != new.get(name)}
         assert entries.changed_since(old_entries) == changed
+
+
+@pytest.mark.parametrize(
+    ("first", "is_hexpm", "minutes"),
+    [(PUBLISHED, True, 70), (LATER, True, 1500), (PUBLISHED, False, 1500)],
+)
+def test_only_hexpm_is_known_to_end_replacements_after_an_hour(first, is_hexpm, minutes):
+    old, *new = PACKAGE.releases
+    releases = (replace(old, published_at=first), *(replace(e, published_at=LATER) for e in new))
+    agreement = compare(replace(PACKAGE, releases=releases), LISTED, LATER, is_hexpm=is_hexpm)
+    assert agreement.settled_at == LATER + timedelta(minutes=minutes)
+    assert agreement.is_young(LATER)

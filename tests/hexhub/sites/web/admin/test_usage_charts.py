@@ -62,7 +62,7 @@ async def test_each_request_is_counted_once(tmp_path, mode):
         page = await overview(hub)
         assert usage_rows(page)["Total"].items() >= {
             ("From the cache", "9"),
-            ("From the upstream", "1"),
+            ("Cache misses", "1"),
             ("Published here", "4"),
             ("Saved", size(4 * len(upstream.files[tarball]))),
             ("Publishes", "1"),

@@ -1,0 +1,81 @@
+"""Decides whether this node may download a file that no client has requested."""
+
+from __future__ import annotations
+
+import math
+
+from cluster import Store
+from hexhub.clock import Clock
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.mirror.client.hub_detection import HubDetection
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.runtime.single_flight import SingleFlight
+from hexhub.schema import PUBLIC
+from hexhub.storage import Storage
+from hexhub.storage.backends import is_caching_paused
+
+BUDGET_PERIOD_S = 60.0
+REQUEST_COST = 64 * 1024
+"""The least that a request costs, so that the budget also limits their number."""
+QUOTA_SHARE = 0.95
+"""In a cache that is fuller than this, a new tarball would soon be evicted again."""
+MEASUREMENT_S = 1.0
+
+
+class Allowance:
+    def __init__(
+        self,
+        upstream: Upstream,
+        detection: HubDetection,
+        store: Store,
+        storage: Storage,
+        clock: Clock,
+    ) -> None:
+        self._upstream = upstream
+        self._detection = detection
+        self._store = store
+        self._storage = storage
+        self._monotonic = clock.monotonic
+        self._spent, self._spent_at = 0.0, clock.monotonic()
+        self._is_volume_full, self._measured_at = False, -math.inf
+        self._measuring = SingleFlight[None]()
+        self.cached_bytes = math.inf
+        """The size that the quota counts. The quota's task measures it."""
+
+    @property
+    def is_enabled(self) -> bool:
+        """A vendor may meter downloads, and an upstream hub would record them."""
+        return (
+            self._upstream.settings.read_ahead > 0
+            and self._upstream.name == PUBLIC
+            and not self._detection.is_hub
+            and not (self._upstream.has_sent_hub_header or self._upstream.has_sent_relay_header)
+            and self._store.schema_number >= SCHEMA_OF_RELEASE["0.9.0"]
+        )
+
+    @property
+    def is_available(self) -> bool:
+        """Whether a download may start now, if the volume has room."""
+        self.spend(0)
+        has_budget = self._spent < self._upstream.settings.read_ahead
+        return has_budget and self.is_enabled and self._upstream.has_spare_capacity
+
+    def spend(self, size: int) -> None:
+        """Subtract bytes from the budget, which refills continuously."""
+        now, budget = self._monotonic(), self._upstream.settings.read_ahead
+        refilled = budget * (now - self._spent_at) / BUDGET_PERIOD_S
+        self._spent, self._spent_at = max(0.0, self._spent - refilled) + size, now
+
+    def fits_quota(self, quota: int) -> bool:
+        """Whether the quota leaves room for another tarball."""
+        return not quota or self.cached_bytes < quota * QUOTA_SHARE
+
+    async def is_volume_full(self) -> bool:
+        """Whether caching is paused. A burst of downloads shares one measurement."""
+        if self._monotonic() - self._measured_at >= MEASUREMENT_S:
+            await self._measuring.run(None, self._measure)
+        return self._is_volume_full
+
+    async def _measure(self) -> None:
+        self._is_volume_full = await is_caching_paused(self._storage)
+        self._measured_at = self._monotonic()

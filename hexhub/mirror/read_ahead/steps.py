@@ -1,0 +1,181 @@
+"""Performs one step of a walk: caches a package's entry, selects a release and caches its tarball.
+
+A step that needs a download runs on the member that is responsible for the package. The cluster
+therefore downloads each file once, and no other member decodes it before a client requests it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import datetime
+from enum import StrEnum, auto
+
+import msgspec
+
+from hexhub.errors import HubError, NotFound
+from hexhub.formats.repository import resolution
+from hexhub.mirror.cache.policies import CachePolicy
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.read_ahead.allowance import REQUEST_COST, Allowance
+from hexhub.mirror.registry.list_poller import PACKAGES
+from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.schema import PUBLIC
+
+TARBALLS_MAX = 4
+"""Concurrent tarballs. Their sizes are unknown in advance, and they share the link with clients."""
+DELEGATED_MAX = 32
+"""Concurrent steps on other members, whose streams also carry the clients' misses."""
+
+
+class Step(msgspec.Struct, frozen=True):
+    """Without a requirement, it only caches the entry."""
+
+    package: str
+    requirement: str | None
+    with_tarball: bool = False
+
+
+class Outcome(StrEnum):
+    DONE = auto()
+    POSTPONED = auto()
+    FAILED = auto()
+
+
+class Result(msgspec.Struct, kw_only=True):
+    """The part of a step that succeeded."""
+
+    outcome: Outcome = Outcome.DONE
+    checksum: bytes | None = None
+    """The entry from which the release was selected."""
+    is_new: bool = False
+    """Whether this step downloaded the entry."""
+    tarball: str | None = None
+    dependencies: tuple[Step, ...] = ()
+    until: datetime | None = None
+    """When the rules may select another release."""
+
+
+class _Postponed(Exception):
+    """This node may not download now."""
+
+
+class Steps:
+    def __init__(
+        self,
+        upstream: Upstream,
+        files: VerifiedFiles,
+        names: PrivateNames,
+        verdicts: UpstreamVerdicts,
+        allowance: Allowance,
+        quota: Callable[[], int],
+    ) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._names = names
+        self._verdicts = verdicts
+        self._allowance = allowance
+        self._quota = quota
+        self._entry_policy = replace(files.package, is_read_ahead=True)
+        self._tarball_policy = replace(files.tarball, is_read_ahead=True)
+        self._tarballs = asyncio.Semaphore(TARBALLS_MAX)
+        self._delegated = asyncio.Semaphore(DELEGATED_MAX)
+
+    def is_cached(self, path: str) -> bool:
+        """Whether a file needs no download."""
+        return self._files.index.get(path) is not None
+
+    def is_known(self, package: str) -> bool:
+        """Whether a package's entry is cached or being fetched."""
+        path = PACKAGES + package
+        return self._files.cache.running.is_fetching(path) or self.is_cached(path)
+
+    async def run(self, step: Step) -> Result:
+        """Perform a step on this node or the responsible member."""
+        path, coordinator = PACKAGES + step.package, self._files.cache.peers.coordinator
+        if coordinator is None or (self.is_cached(path) and not step.with_tarball):
+            return await self._run_here(step)
+        if (member := coordinator.peer_for(path)) is None:
+            return await self._run_here(step)
+        async with self._delegated:
+            reply = await coordinator.delegate_read_ahead(member, msgspec.msgpack.encode(step))
+        if not reply:
+            return Result(outcome=Outcome.POSTPONED)
+        return msgspec.msgpack.decode(reply, type=Result)
+
+    async def run_for_peer(self, request: bytes) -> bytes:
+        """Perform an encoded step, and return the encoded result."""
+        step = msgspec.msgpack.decode(request, type=Step)
+        return msgspec.msgpack.encode(await self._run_here(step))
+
+    async def _run_here(self, step: Step) -> Result:
+        name, result = step.package, Result()
+        try:
+            await self._names.require_requestable(name)
+            result.is_new = await self._cache(name, PACKAGES + name, self._entry_policy)
+            if step.with_tarball:
+                async with self._tarballs:  # first, because the rules can change during the wait
+                    await self._select(step, result)
+                    if result.tarball is not None:
+                        await self._cache(name, result.tarball, self._tarball_policy)
+                await self._require_stored(result.tarball)
+            else:
+                await self._select(step, result)
+        except _Postponed:
+            result.outcome = Outcome.POSTPONED
+        except HubError:
+            result.outcome = Outcome.FAILED
+        return result
+
+    async def _require_stored(self, path: str | None) -> None:
+        """Storage can refuse a file after its download, which must delay the next attempt."""
+        if path is not None:
+            await self._files.index.wait_until_stored(path)
+            if not self.is_cached(path):
+                raise NotFound
+
+    async def _select(self, step: Step, result: Result) -> None:
+        if (row := self._files.index.get(PACKAGES + step.package)) is None:
+            raise NotFound
+        result.checksum = row.checksum
+        if step.requirement is None:
+            return
+        lists = self._verdicts.rules.needs_facts
+        known = await self._files.facts.read(step.package, row, lists=lists)
+        verdicts = await self._verdicts.of_package(known, download=False)
+        result.until = verdicts.until
+        matching = resolution.candidates(known.releases.values(), step.requirement)
+        release = next((each for each in matching if not verdicts.blocks(each.version)), None)
+        if release is not None:
+            result.tarball = f"tarballs/{step.package}-{release.version}.tar"
+            result.dependencies = tuple(
+                # mix requests the entry of an optional dependency, even if it does not install it.
+                Step(each.package, None if each.optional else each.requirement)
+                for each in release.dependencies
+                if each.repository in (None, PUBLIC)
+            )
+
+    async def _cache(self, name: str, path: str, policy: CachePolicy) -> bool:
+        """Cache a missing file, and return whether this call downloaded it."""
+        cache, allowance = self._files.cache, self._allowance
+        if self.is_cached(path):
+            return False
+        async with self._upstream.spare_connection():
+            if await allowance.is_volume_full() or not allowance.is_available:
+                raise _Postponed
+            if policy.is_archive and not allowance.fits_quota(self._quota()):
+                raise _Postponed
+            self._names.require_public(name)
+            if self.is_cached(path):
+                return False
+            if not cache.running.is_fetching(path):
+                allowance.spend(REQUEST_COST)
+                size = (await cache.read_ahead(path, policy)).size
+                allowance.spend(max(0, size - REQUEST_COST))
+                allowance.cached_bytes += size if policy.is_archive else 0
+                return True
+        await cache.read_ahead(path, policy)  # the running fetch has its own connection
+        return False

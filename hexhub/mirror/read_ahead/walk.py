@@ -1,0 +1,59 @@
+"""Follows the dependencies of the releases that a resolver would select."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from datetime import datetime
+
+from hexhub.mirror.read_ahead.steps import Outcome, Result, Step, Steps
+from hexhub.mirror.registry.list_poller import PACKAGES
+
+STEPS_MAX = 2000
+"""A Phoenix application needs about 300."""
+
+
+class Walk:
+    """With `only_new`, it skips the dependencies that a client or another walk has reached."""
+
+    def __init__(self, steps: Steps, *, with_tarballs: bool, only_new: bool = False) -> None:
+        self._steps = steps
+        self._with_tarballs = with_tarballs
+        self._only_new = only_new
+        self._seen: set[Step] = set()
+        self.selected: dict[str, bytes | None] = {}
+        """The paths of all selected files, with the checksums of the entries."""
+        self.outcomes: set[Outcome] = set()
+        self.deadlines: set[datetime] = set()
+
+    async def run(self, package: str, requirements: Iterable[str]) -> None:
+        """Cache the best release for each requirement, and its dependencies."""
+        roots = [Step(package, each) for each in requirements]
+        self._seen.update(roots)
+        async with asyncio.TaskGroup() as group:
+            for step in roots:
+                group.create_task(self._visit(group, step, is_root=True))
+
+    async def _visit(self, group: asyncio.TaskGroup, step: Step, *, is_root: bool = False) -> None:
+        result = await self._run(step)
+        if self._only_new and not (is_root or result.is_new):
+            return
+        self.selected.setdefault(PACKAGES + step.package, result.checksum)
+        for each in result.dependencies:
+            is_reached = self._only_new and self._steps.is_known(each.package)
+            if not is_reached and each not in self._seen and len(self._seen) < STEPS_MAX:
+                self._seen.add(each)
+                group.create_task(self._visit(group, each))
+        if self._only_new and is_root:
+            return  # the client is about to request this tarball, and knows the version
+        if self._with_tarballs and result.tarball and result.tarball not in self.selected:
+            self.selected[result.tarball] = None
+            if not self._steps.is_cached(result.tarball):
+                await self._run(Step(step.package, step.requirement, with_tarball=True))
+
+    async def _run(self, step: Step) -> Result:
+        result = await self._steps.run(step)
+        self.outcomes.add(result.outcome)
+        if result.until is not None:
+            self.deadlines.add(result.until)
+        return result

@@ -1,0 +1,161 @@
+"""Which files a change and a client's miss cache."""
+
+from datetime import timedelta
+
+import pytest
+from aiohttp.web import Response
+
+from hexhub.formats.repository.registry import Dependency
+from tests.hexhub.mirror.read_ahead.walks import (
+    NEW,
+    WALKED,
+    adjust,
+    follow,
+    install,
+    mirror_of,
+    release,
+    request,
+    unrequested,
+)
+from tests.hexhub.mirror.release_checks import add_rules, poll, releases
+from tests.support.polling import eventually
+
+pytestmark = pytest.mark.extended
+
+
+async def test_a_new_release_and_its_dependency_are_served_during_an_outage(world, node):
+    async def fail(_):
+        return Response(status=503)
+
+    await release(world, node)
+    assert unrequested(node) == WALKED
+    adjust(node, retry_attempts=0)  # the clock is stopped
+    world.upstream.outage = fail
+    await world.advance(days=1)
+    await install(node, "web-1.0.1", "extra-1.0.0")
+    assert unrequested(node) == set()
+
+
+async def test_only_the_highest_release_and_the_series_in_use_are_cached(world, node):
+    for version in ("1.0.1", "1.0.2", "1.1.0", "1.2.0", "2.0.0", "9.0.0", "10.0.0", "11.0.0-rc.1"):
+        world.upstream.publish("web", version)
+    await follow(world, node)
+    assert unrequested(node) == {
+        f"tarballs/web-{each}.tar" for each in ("1.0.2", "1.2.0", "10.0.0")
+    }
+
+
+async def test_an_entry_request_counts_as_use_but_only_a_change_starts_a_walk(world, node):
+    await request(node, "/repo/packages/extra")
+    await follow(world, node)
+    assert unrequested(node) == set()
+    world.upstream.publish("extra", "1.0.1")
+    await follow(world, node)
+    assert unrequested(node) == {"tarballs/extra-1.0.1.tar"}
+
+
+async def test_an_unused_package_is_followed_after_its_next_use(world, node):
+    await world.advance(days=8)
+    await request(node, "/names")
+    await release(world, node)
+    assert unrequested(node) == set()
+    await request(node, "/repo/packages/web")
+    await follow(world, node)
+    assert unrequested(node) == WALKED
+
+
+async def test_a_change_of_an_unrequested_dependency_is_followed(world, node):
+    await release(world, node)
+    for version in ("1.1.0", "2.0.0"):
+        world.upstream.publish("extra", version, needs=["web"])
+    await follow(world, node)
+    assert unrequested(node) == WALKED | {"tarballs/extra-1.1.0.tar"}
+
+
+async def test_a_restart_loses_no_change(world, node):
+    world.upstream.publish("web", "1.0.1", needs=["extra"])
+    await world.advance(seconds=31)
+    await poll(node)
+    await follow(world, node := await world.start("hub"))
+    assert unrequested(node) == WALKED
+
+
+@pytest.mark.parametrize("is_first_copy", [False, True])
+async def test_a_release_is_fetched_when_its_cooldown_ends(world, node, is_first_copy):
+    await add_rules(node, "cooldown 1d")
+    await release(world, node, age=timedelta(hours=23))
+    if is_first_copy:
+        await mirror_of(node).evict_path("packages/web")
+        await install(node, "web-1.0.0")
+        await follow(world, node)
+    assert world.upstream.requests[NEW] == 0
+    await follow(world, node, hours=1)
+    assert unrequested(node) == WALKED
+
+
+async def test_rules_select_the_release_and_apply_when_it_is_served(world, node):
+    world.upstream.publish("web", "1.0.2")
+    await add_rules(node, "deny web == 1.0.2")
+    await release(world, node)
+    await add_rules(node, "deny extra")
+    assert (await request(node, "/repo/tarballs/extra-1.0.0.tar")).status == 403
+    assert unrequested(node) == WALKED
+
+
+async def test_no_withheld_foreign_or_invalid_name_is_requested(world, node):
+    assert (await node("package", "reserve", "acme_*")).code == 0
+    foreign = Dependency("billing", "~> 1.0", repository="acme")
+    world.upstream.requests.clear()
+    await release(world, node, needs=["acme_auth", "../names", foreign])
+    assert set(world.upstream.requests) == {"/names", "/versions", "/packages/web", NEW}
+
+
+@pytest.mark.parametrize(
+    ("route", "agent", "tarballs"),
+    [("/repo", "Hex/2.6.0", ()), ("", "hex_core/0.12 (rebar3/3.28.0)", ("lib", "extra"))],
+)
+async def test_a_miss_caches_entries_and_for_rebar3_tarballs(world, node, route, agent, tarballs):
+    upstream = world.upstream
+    upstream.publish("lib", "1.0.0", needs=["extra"])
+    upstream.publish("option", "1.0.0", needs=["unneeded"])
+    upstream.publish("app", "1.0.0", needs=["lib", Dependency("option", "~> 1.0", True)])
+    await request(node, f"{route}/packages/app", **{"User-Agent": agent})
+    entries = {f"packages/{each}" for each in ("lib", "extra", "option")}
+    assert unrequested(node) == entries | {f"tarballs/{each}-1.0.0.tar" for each in tarballs}
+    assert upstream.requests["/packages/unneeded"] == 0
+
+
+async def test_a_cluster_downloads_once_and_any_node_clears_the_mark(world):
+    nodes = [await world.start_member(name) for name in "abc"]
+    names = [f"lib{number}" for number in range(9)]
+    for name in names:
+        world.upstream.publish(name, "1.0.0", needs=["extra"])
+    for node in nodes:
+        await install(node, "web-1.0.0")
+    await release(world, *nodes, needs=names)
+    await eventually(lambda: all(len(unrequested(node)) == 21 for node in nodes))
+    paths = sorted(unrequested(nodes[0]))
+    for number, path in enumerate(paths):
+        assert (await nodes[number % 3].hub.nobody.get(f"/{path}")).status == 200
+    await eventually(lambda: not any(map(unrequested, nodes)))
+    assert {world.upstream.requests[f"/{path}"] for path in paths if "tarballs" in path} == {1}
+
+    world.upstream.statuses["/tarballs/web-1.0.2.tar"] = 429
+    world.upstream.publish("web", "1.0.2")
+    await follow(world, *nodes)
+    await eventually(lambda: not any(mirror_of(n).upstream.has_spare_capacity for n in nodes))
+
+
+async def test_a_young_release_is_revalidated_in_the_background(world, node):
+    await release(world, node, age=timedelta())
+    await follow(world, node, hours=5)
+    before = world.upstream.requests["/packages/web"]
+    old = (await releases(node.hub.nobody, "/repo/packages/web"))["1.0.1"]
+    assert world.upstream.requests["/packages/web"] == before
+
+    world.upstream.freeze("/names", "/versions")
+    world.upstream.publish("web", "1.0.1", licenses=["ISC"], age=timedelta(hours=5))
+    await follow(world, node, seconds=60)
+    new = mirror_of(node).index.get(NEW[1:])
+    assert new.checksum != old.outer_checksum
+    assert NEW[1:] in unrequested(node)
