@@ -91,6 +91,17 @@ def test_a_blocked_private_dependency_fails(world, laptop):
         world.hubs[HUB].command("rules", "remove", "deny ex_core", "--repository", "acme")
 
 
+def test_a_reason_that_resembles_an_error_does_not_fail(world, laptop):
+    laptop.copy_profile("work")
+    laptop.run("rm rebar.config rebar.config.script")
+    hub, reason = world.hubs[HUB], "it is blocked. Could not verify its signature"
+    hub.command("rules", "deny", "acme/ex_core", "--version", "== 0.0.1", "--reason", reason)
+    try:
+        assert "fetched and verified" in laptop.run(f"{SAVED} --no-install")
+    finally:
+        hub.command("rules", "remove", "deny ex_core == 0.0.1", "--repository", "acme")
+
+
 def test_a_mix_project_is_not_warned_about_rebar3_or_the_plain_setup(world, laptop):
     laptop.run(f"rm -r rebar.config ~/.config; mix hex.repo add acme https://{HUB}/repos/acme")
     assert not re.search("rebar3|older", laptop.set_up())

@@ -59,8 +59,12 @@ run_deps_get(Mix, Config, Packages, Dir) ->
         Own = [{"MIX_EXS", path(Work, "mix.exs")}, {"HEX_HOME", Work}, {"HEX_OFFLINE", "0"}
                | [{Name, false} || Name <- ["HEX_POLICY", "MIX_QUIET", "MIX_DEBUG", "MIX_DEPS_PATH"]]],
         Output = capture([Mix, "deps.get"], Unset ++ selection(Dir) ++ Own),
-        {read(path(Work, "version")), Output}
+        {read(path(Work, "version")), without_announcements(Output)}
     end).
+
+%% They accompany an entry that was served, and a rule's reason can resemble any error.
+without_announcements(Output) ->
+    re:replace(Output, "API warning: The hub blocks .*", "", [global, {return, binary}]).
 
 %% Hex reports the missing version only after it has verified every entry. Output that is neither
 %% this nor a known error must not stop a job whose build may work.
