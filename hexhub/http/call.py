@@ -12,6 +12,7 @@ from aiohttp.web import BaseRequest, StreamResponse
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.rules.release_rules import Blocked
 from hexhub.formats.network import ip_addresses
 from hexhub.schema import Session
 
@@ -76,6 +77,8 @@ class Call:
     """The page to show when this request fails with an unexpected error."""
     message: str | None = None
     """A text for Hex to print, sent as `x-hex-message`."""
+    blocked_releases: Blocked | None = None
+    """The upstream releases that rules omit from the response's registry entry."""
     refusal: str | None = None
     """Why an entry or a tarball was not served. Some clients receive a refusal with status 200."""
 

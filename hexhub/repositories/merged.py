@@ -47,6 +47,7 @@ class MergedFile:
 
     signed: SignedResource
     copy: CacheResult | None
+    blocked: Blocked | None = None
 
 
 class MergedRepository:
@@ -76,7 +77,8 @@ class MergedRepository:
             cached = await self._signing.run((copy.row.path, source), sign)
         if verdicts.until is not None:
             copy = replace(copy, deadline=verdicts.until)
-        return MergedFile(cached.resource, copy if offered is None else offline.short_lived(copy))
+        copy = copy if offered is None else offline.short_lived(copy)
+        return MergedFile(cached.resource, copy, verdicts.blocked)
 
     async def _sign(
         self,

@@ -102,6 +102,7 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     else:
         with _reading_ahead(call, mirror, path):
             found = await merged.package(_name(path))
+        call.blocked_releases = found.blocked
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _record_response(call, mirror, found.copy, stamp)

@@ -138,6 +138,16 @@ class ReleaseStatuses:
             listed=await self._poller.confirmation(path) if trust_lists else None,
         )
 
+    async def look_up_package(self, name: str) -> KnownPackage:
+        """Return a package's facts, and fetch only a missing entry. It counts as no use."""
+        await self._names.require_requestable(name)
+        path = f"packages/{name}"
+        row = (
+            self._files.index.get(path)
+            or (await self._cache.look_up(path, self._files.package)).row
+        )
+        return await self._files.facts.read(name, row)
+
     async def cached_package(self, name: str) -> KnownPackage:
         """Return a package's facts without a request. Its entry may be missing or unreadable."""
         if not PACKAGE_NAME.fullmatch(name):

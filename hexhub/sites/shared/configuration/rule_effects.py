@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import fnmatch
 from collections.abc import Sequence
+from itertools import islice
 
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
@@ -19,12 +20,16 @@ from hexhub.formats.configuration.rule_names import (
     NARROW,
     display_name,
 )
+from hexhub.formats.packages.version import is_stable, sort_key
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Rule
 from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.configuration import blocked_dependencies
 
 PACKAGES_MAX = 200
 """The number of packages whose releases are evaluated for one rule."""
+EXEMPTED_MAX = 10
+"""The number of packages whose dependencies are checked for one rule."""
 
 
 async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
@@ -38,6 +43,7 @@ async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     if len(targets) > PACKAGES_MAX and precedence.is_general(rule):
         return match, False  # the alphabetically first packages say nothing about a general rule
     overridden: list[str] = []
+    exempted: dict[str, str] = {}
     for target in targets[:PACKAGES_MAX]:
         versions = await _selected_versions(hub, rule, target)
         blocked = await _blocked(hub, target, versions)
@@ -46,6 +52,14 @@ async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
                 match.matched.append(f"{target} {version}")
             elif _is_overridden(rule, blocked.get(version)):
                 overridden.append(f"{target} {version}")
+        if rule.kind in ALLOWING and (allowed := set(versions) - blocked.keys()):
+            exempted[target.name] = max(allowed, key=lambda each: (is_stable(each), sort_key(each)))
+    await asyncio.gather(
+        *(
+            blocked_dependencies.warn(hub, match, rule.repository, *each)
+            for each in islice(exempted.items(), EXEMPTED_MAX)
+        )
+    )
     if overridden:
         outcome = "allows" if rule.kind == "deny" else "blocks"
         match.warn(f"Another rule takes precedence, and still {outcome} {abbreviate(overridden)}")

@@ -9,17 +9,18 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core.typed_names import Match
-from hexhub.domain.rules import release_rules
+from hexhub.domain.rules import precedence, release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
+from hexhub.formats.configuration.rule_names import ALLOWING
 from hexhub.formats.repository.resource_path import NAME_MAX
 from hexhub.hub import Hub
 from hexhub.mirror.releases.tarball_downloads import Lookup
 from hexhub.schema import PUBLIC, Rule
 from hexhub.sites.shared.catalog import typed_packages
-from hexhub.sites.shared.configuration import rule_effects
+from hexhub.sites.shared.configuration import blocked_dependencies, rule_effects
 
 REMOVED = "the upstream removed it, and only a cached tarball is kept for lock files"
 UNCONFIRMED = {
@@ -63,7 +64,18 @@ async def explain(
     if verdict.refused and verdict.rule is not None and lookup is not Lookup.NOT_FOUND:
         rule_effects.warn_of_older_members(hub, match, verdict.rule, name)
         rule_effects.warn_of_client_caches(hub, match, verdict.rule)
+    if (
+        not verdict.refused
+        and lookup is Lookup.FOUND
+        and _is_exempted(hub, repository, name, version)
+    ):
+        await blocked_dependencies.warn(hub, match, repository, name, version)
     return verdict, match, lookup
+
+
+def _is_exempted(hub: Hub, repository: str, name: str, version: str) -> bool:
+    rules = hub.registry.filtered.rules.for_repository(repository).rules
+    return any(each.kind in ALLOWING and precedence.matches(each, name, version) for each in rules)
 
 
 async def _preview_download(

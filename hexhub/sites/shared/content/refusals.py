@@ -6,7 +6,9 @@ The lookup's error retains its status. The refusal adds what the hub knows witho
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import StrEnum, auto
 from itertools import chain
 
@@ -22,6 +24,7 @@ from hexhub.sites.shared.content import archives
 
 NO_RULES = RuleSet(())
 ANNOUNCED_MAX = 3
+ANNOUNCED_FOR = timedelta(days=7)
 UNAFFECTED = "A project on an allowed version needs no change"
 
 
@@ -57,12 +60,12 @@ async def report(call: Call, wanted: Resource, error: HubError) -> Refusal:
 
 
 def describe_denials(call: Call, name: str) -> str | None:
-    """Describe the `deny` rules that single out a package whose entry is served.
+    """Describe a served package's own `deny` rules, and the advisories of its releases in use.
 
     The request names no version, so a more general rule would add a line to unaffected builds.
     """
     rules = _rules_for(call, name)
-    if not (denying := rules.denying_any_version(name)):
+    if not ((denying := rules.denying_any_version(name)) or call.blocked_releases):
         return None
     if (whole := rules.denying_package(name)) and not precedence.is_general(whole):
         return rule_names.with_reason(f"The hub blocks {name}", whole.reason)
@@ -71,9 +74,26 @@ def describe_denials(call: Call, name: str) -> str | None:
         for rule in sorted(denying, key=lambda rule: rule.created_at, reverse=True)
         if "*" not in rule.pattern
     ]
+    parts += _describe_advisories(call, name)
     more = " and more" * (len(parts) > ANNOUNCED_MAX)
     versions = f"{', '.join(parts[:ANNOUNCED_MAX])}{more}"
     return f"The hub blocks {name} {versions}. {UNAFFECTED}" if parts else None
+
+
+def _describe_advisories(call: Call, name: str) -> Iterator[str]:
+    """Such a block begins without an administrator's action, and breaks yesterday's build."""
+    mirror, blocked = call.hub.upstreams.mirror(archives.repository(call)), call.blocked_releases
+    if mirror is None or not blocked or not mirror.rules.asks_for_advisories:
+        return
+    for version, row in mirror.cached.tarballs(name).items():
+        verdict = blocked.get(version)
+        if (
+            verdict
+            and verdict.rule
+            and verdict.rule.kind == "advisory"
+            and call.now - mirror.cached.last_used(row) < ANNOUNCED_FOR
+        ):
+            yield f"{version} ({verdict.why})"
 
 
 async def _decide(call: Call, wanted: Resource, error: HubError) -> Refusal:
