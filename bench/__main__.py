@@ -27,7 +27,7 @@ HUB = "HUB"
 """Placeholder for the directory of the test hub, which is as large as hex.pm."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
-    ("Dependency installation", 600, "mirror.deps_get"),
+    ("Dependency installation", 2400, "mirror.deps_get"),
     ("Repeated requests", 600, "mirror.repeated_requests"),
     ("Cached installs", 600, "mirror.cached_installs"),
     ("Mirror waiting time", 900, "mirror.installs"),

@@ -1,15 +1,16 @@
 """Benchmark the real `mix deps.get` and `rebar3 get-deps`: no mirror, nginx, one node and three.
 
-    python -m bench.mirror.deps_get [--delays-ms 30 100] [--rounds 1]
+    python -m bench.mirror.deps_get [--delays-ms 100] [--rounds 3]
 
 Every run installs a `sample_project` with an empty client cache, as in CI. The upstream is a signed
 mock that delays each response by one round trip, and the first on a connection by two more, for TCP
 and TLS. It has no bandwidth limit. Hubs serve `/repo` with the rule `advisory high`, and three nodes
-run behind the generated HAProxy file. nginx caches for an hour, and verifies nothing. "Cached" is
-each file's second request, at least 130 s after its first.
+run behind the generated HAProxy file. nginx verifies nothing. One caches for an hour, and so installs
+the old versions after new releases. The other revalidates entries after two minutes, like the hub.
+At least 130 s pass before the cached install, and between the new releases and their install.
 
 Needs nginx and haproxy. Prefers the current clients that `scripts/test.sh --gate` installs, in
-PROGRAMS_DIR or .venv/programs, to those on PATH. A round takes about five minutes.
+PROGRAMS_DIR or .venv/programs, to those on PATH. It takes about 15 minutes.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ from tests.end_to_end.mix import mix_home
 
 COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}
 INSTALLED = {"mix": "deps/{0}/mix.exs", "rebar3": "_build/default/lib/{0}/src/{0}.app.src"}
+FIRST, CACHED, UPDATED = "first install", "cached", "new releases"
 REPLICATION_S = 0.3
 """A hub's background writes must not delay the next run."""
 
@@ -51,6 +53,7 @@ class Server:
     url: str
     public_key: str
     upstream: MockUpstream
+    sees_releases: bool = True
 
 
 def select_clients() -> None:
@@ -106,18 +109,25 @@ def install(project: Project, server: Server) -> float:
     return seconds
 
 
+def start_nginx(stack: ExitStack, folder: Path, upstream: MockUpstream, entry_lifetime: str) -> str:
+    """Start a caching proxy, and return its URL."""
+    locations = f"""proxy_http_version 1.1; proxy_set_header Connection ""; proxy_cache files;
+      proxy_cache_revalidate on; location / {{ proxy_pass http://origin; proxy_cache_valid 1h; }}
+      location /packages/ {{ proxy_pass http://origin; proxy_cache_valid {entry_lifetime}; }}"""
+    http = f"""upstream origin {{ server {upstream.url.removeprefix("http://")}; keepalive 128; }}
+      proxy_cache_path {folder}/cache keys_zone=files:8m inactive=1d use_temp_path=off;"""
+    return stack.enter_context(nginx.serving(folder, locations, http)).url
+
+
 def start_servers(stack: ExitStack, files: Mapping[str, bytes], public_key: str) -> list[Server]:
     """Start the upstream, which is the first server, and its mirrors."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
     upstream = stack.enter_context(mock_upstream.serving(files, 0, handshakes=True))
-    location = """location / { proxy_pass http://origin; proxy_http_version 1.1;
-      proxy_set_header Connection ""; proxy_cache files; proxy_cache_valid 1h; }"""
-    http = f"""upstream origin {{ server {upstream.url.removeprefix("http://")}; keepalive 128; }}
-      proxy_cache_path {folder}/cache keys_zone=files:8m inactive=1d use_temp_path=off;"""
-    proxy = stack.enter_context(nginx.serving(folder / "nginx", location, http))
+    hourly, fresh = (start_nginx(stack, folder / each, upstream, each) for each in ("1h", "2m"))
     servers = [
         Server("no mirror", upstream.url, public_key, upstream),
-        Server("nginx", proxy.url, public_key, upstream),
+        Server("nginx, 1 hour", hourly, public_key, upstream, sees_releases=False),
+        Server("nginx, 2 minutes", fresh, public_key, upstream),
     ]
     (folder / "upstream.pem").write_text(public_key)
     settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
@@ -128,36 +138,37 @@ def start_servers(stack: ExitStack, files: Mapping[str, bytes], public_key: str)
     return servers
 
 
-def measure(cases: Sequence[tuple[Project, int]], servers: Sequence[Server], pause_s: int) -> None:
-    """Install each project at its delay, first uncached and then cached, and print the table."""
-    direct, *mirrors = servers
-    states = {
-        state: {f"{state}: {each.label}": each for each in mirrors}
-        for state in ("cached", "uncached")
-    }
+def measure(
+    state: str,
+    cases: Sequence[tuple[Project, int]],
+    servers: Sequence[Server],
+    due: dict[Project, float],
+    pause_s: int,
+    updates: Mapping[Project, Project] | None = None,
+) -> list[tuple[str, ...]]:
+    """Install each project through each server when it is `due`, and return the table's rows."""
     rows: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-    due: dict[Project, float] = {}
-    for columns in (states["uncached"], states["cached"] | {direct.label: direct}):
-        for project, delay_ms in cases:
-            time.sleep(max(0, due.get(project, 0) - time.monotonic()))
-            row = rows[
-                f"{project.client}, {'' if project.locked else 'no '}lock file, {delay_ms} ms"
-            ]
-            direct.upstream.delay_s.value = delay_ms / 1000
-            for column in random.sample(list(columns), len(columns)):
-                direct.upstream.disconnect()
-                row[column].append(install(project, columns[column]))
-                time.sleep(REPLICATION_S)
-            due[project] = time.monotonic() + pause_s
-    head = (direct.label, *states["cached"], *states["uncached"])
-    cells = ((label, *(f"{median(row[each]):.1f}" for each in head)) for label, row in rows.items())
-    tables.show(("seconds", *head), cells)
+    for project, delay_ms in cases:
+        time.sleep(max(0, due.get(project, 0) - time.monotonic()))
+        lock = "lock file" if project.locked else "no lock file"
+        row = rows[f"{state}: {project.client}, {lock}, {delay_ms} ms"]
+        for server in random.sample(servers, len(servers)):
+            server.upstream.delay_s.value = delay_ms / 1000
+            server.upstream.disconnect()
+            current = updates[project] if updates and server.sees_releases else project
+            row[server.label].append(install(current, server))
+            time.sleep(REPLICATION_S)
+        due[project] = time.monotonic() + pause_s
+    return [
+        (label, *(f"{median(row[each.label]):.1f}" for each in servers))
+        for label, row in rows.items()
+    ]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--delays-ms", type=int, nargs="+", default=[30, 100])
-    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--delays-ms", type=int, nargs="+", default=[100])
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--pause-s", type=int, default=PAUSE_S)
     options = parser.parse_args()
     select_clients()
@@ -175,7 +186,15 @@ def main() -> None:
             install(project, servers[0])
         for server in servers:
             asyncio.run(repeated_requests.download(server.url, warm_ups[-1]))
-        measure(cases, servers, options.pause_s)
+        due: dict[Project, float] = {}
+        rows = measure(FIRST, cases, servers, due, options.pause_s)
+        rows += measure(CACHED, cases, servers, due, options.pause_s)
+        updates = {project: project.updated() for project, _ in cases}
+        later = upstream_files([*warm_ups, *updates.values()], key)
+        servers[0].upstream.publish(dict(later.items() - files.items()))
+        time.sleep(options.pause_s)
+        rows += measure(UPDATED, cases, servers, due, options.pause_s, updates)
+    tables.show(("seconds", *(each.label for each in servers)), rows)
 
 
 if __name__ == "__main__":

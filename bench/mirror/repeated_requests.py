@@ -55,7 +55,9 @@ async def download(url: str, project: Project) -> None:
                 await response.read()
 
         for kind in ("/packages/", "/tarballs/"):
-            await asyncio.gather(*(get(path) for path in project.files if path.startswith(kind)))
+            await asyncio.gather(
+                *(get(path) for path in project.requested_paths() if path.startswith(kind))
+            )
 
 
 async def measure(hubs: Sequence[Deployment], project: Project) -> list[float]:
@@ -64,7 +66,7 @@ async def measure(hubs: Sequence[Deployment], project: Project) -> list[float]:
     async def measure_one(hub: Deployment) -> float:
         before = cpu_us(hub.nodes)
         await download(f"{hub.url}/repo", project)
-        return (cpu_us(hub.nodes) - before) / len(project.files)
+        return (cpu_us(hub.nodes) - before) / len(project.requested_paths())
 
     return await asyncio.gather(*map(measure_one, hubs))
 

@@ -3,20 +3,23 @@
 Mix installs 61 direct and 37 indirect dependencies, and skips 31 optional ones. rebar3 installs seven
 of them and their dependencies, 28 in all. Sizes and release counts (3 to 300) are modeled. A quarter
 of the packages have a retired release, and every tenth has an advisory. A lock file pins the newest
-release of half of them.
+release of half of them. In an update, a fifth of the installed packages publish a release, and every
+fourth of those adds a dependency.
 """
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import random
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from bench.support import mock_upstream
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import registry as wire
 from tests.support import packages
@@ -66,7 +69,8 @@ class Project:
     def __init__(self, prefix: str, client: str, key: RSAPrivateKey, *, locked: bool) -> None:
         self.client, self.locked, self._prefix, self._key = client, locked, prefix, key
         self.files: dict[str, bytes] = {}
-        self.entries: list[wire.VersionsEntry] = []
+        self.entries: dict[str, wire.VersionsEntry] = {}
+        self._packages: dict[str, wire.RegistryPackage] = {}
         self.pins: dict[str, Pin] = {}
         levels, queue = dict.fromkeys(ROOTS[client], 0), list(ROOTS[client])
         for number in queue:
@@ -93,8 +97,9 @@ class Project:
         releases = []
         for index, version in enumerate(versions):
             inner, outer = rng.randbytes(32), rng.randbytes(32)
-            if version == pinned and level is not None:
+            if version in (pinned, versions[-1]):  # a mirror may read the newest one ahead
                 inner, outer = self._add_tarball(name, version, needs, rng.randbytes(size))
+            if version == pinned and level is not None:
                 self.pins[name] = Pin(version, inner.hex(), outer.hex(), needs, level)
             wanted = REQUIREMENT if count - index <= 8 else f"~> 0.{index // 8} or {REQUIREMENT}"
             release = wire.RegistryRelease(
@@ -109,8 +114,40 @@ class Project:
             releases.append(release)
         advisory = wire.Advisory(f"GHSA-{name}", "A flaw", LINK, LINK, severity=wire.Severity.HIGH)
         package = wire.RegistryPackage(name, "hexpm", tuple(releases), (advisory,) * bool(flagged))
-        self.files[f"/packages/{name}"] = wire.seal(wire.encode_package(package), self._key)
-        self.entries.append(wire.VersionsEntry(name, versions, retired, with_advisories=flagged))
+        self._publish(package, wire.VersionsEntry(name, versions, retired, with_advisories=flagged))
+
+    def _publish(self, package: wire.RegistryPackage, entry: wire.VersionsEntry) -> None:
+        self._packages[package.name], self.entries[package.name] = package, entry
+        self.files[f"/packages/{package.name}"] = wire.seal(wire.encode_package(package), self._key)
+
+    def updated(self) -> Project:
+        """Return this project after new releases of its dependencies."""
+        project = copy.copy(self)
+        project.files, project.pins = dict(self.files), dict(self.pins)
+        project.entries, project._packages = dict(self.entries), dict(self._packages)
+        names = random.Random(2).sample(sorted(self.pins), round(len(self.pins) / 5))
+        for position, name in enumerate(names):
+            needs, number = dict(self.pins[name].needs), 202 + 10 * position
+            if position % 4 == 0:
+                project._add_package(number, self.pins[name].level + 1)
+                needs[f"{self._prefix}_{number}"] = False
+            project._add_release(name, needs)
+        return project
+
+    def _add_release(self, name: str, needs: Needs) -> None:
+        package, entry, pin = self._packages[name], self.entries[name], self.pins[name]
+        version = "1.{}.{}".format(*divmod(len(entry.versions), 5))
+        size = len(self.files[f"/tarballs/{name}-{pin.version}.tar"])
+        inner, outer = self._add_tarball(name, version, needs, random.Random(name).randbytes(size))
+        self.pins[name] = Pin(version, inner.hex(), outer.hex(), needs, pin.level)
+        wanted = tuple(wire.Dependency(each, REQUIREMENT, needs[each] or None) for each in needs)
+        release = wire.RegistryRelease(
+            version, inner, outer, wanted, published_at=SYSTEM_CLOCK.now()
+        )
+        self._publish(
+            replace(package, releases=(*package.releases, release)),
+            replace(entry, versions=(*entry.versions, version)),
+        )
 
     def _add_tarball(
         self, name: str, version: str, needs: Needs, data: bytes
@@ -130,6 +167,11 @@ class Project:
         deps = ", ".join(f'{{{each}, "{REQUIREMENT}"}}' for each in needs)
         app = f'{{application,{name},[{{vsn,"{version}"}},{{applications,[kernel]}}]}}.\n'
         return {"rebar.config": f"{{deps, [{deps}]}}.\n", f"src/{name}.app.src": app}
+
+    def requested_paths(self) -> list[str]:
+        """Return the files that the client downloads."""
+        tarballs = [f"/tarballs/{name}-{pin.version}.tar" for name, pin in self.pins.items()]
+        return [f"/packages/{name}" for name in self.entries] + tarballs
 
     def sources(self) -> dict[str, str]:
         """Return the application's own files, by path."""
@@ -169,7 +211,9 @@ def _rebar_lock(pins: Sequence[tuple[str, Pin]]) -> dict[str, str]:
 
 def upstream_files(projects: Sequence[Project], key: RSAPrivateKey) -> dict[str, bytes]:
     """Return the files of an upstream that has these projects' packages."""
-    files = mock_upstream.build_lists([each for one in projects for each in one.entries], key)
+    files = mock_upstream.build_lists(
+        [each for one in projects for each in one.entries.values()], key
+    )
     files["/installs/hex-1.x.csv"] = b"2.0.0,%s,1.0.0\n" % (b"0" * 128)  # Hex's update check
     files["/installs/hex-1.x.csv.signed"] = b"AAAA"
     return files | {path: body for each in projects for path, body in each.files.items()}

@@ -13,7 +13,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from multiprocessing.sharedctypes import Synchronized
+from zlib import crc32
 
+import msgpack
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
@@ -31,6 +33,7 @@ TARBALL_SIZE = 20_000
 FRESHNESS = "x-hex-freshness"
 FRESHNESS_SIZE = 200
 DISCONNECT = "/disconnect"
+PUBLISH = "/publish"
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,10 @@ class MockUpstream:
     def disconnect(self) -> None:
         """Close the idle connections, so that every client needs new handshakes."""
         urllib.request.urlopen(self.url + DISCONNECT, timeout=60).close()
+
+    def publish(self, files: Mapping[str, bytes]) -> None:
+        """Add or replace files."""
+        urllib.request.urlopen(self.url + PUBLISH, msgpack.packb(files), timeout=60).close()
 
 
 def build(
@@ -80,14 +87,16 @@ def build(
 
 
 def build_lists(listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey) -> dict[str, bytes]:
-    """Return `/names` and `/versions` with these packages, and enough others for hex.pm's size."""
+    """Return `/names` and `/versions` with these packages, and as many others as hex.pm has."""
     rng, files, entries = random.Random(1), {}, list(listed)
-    for _ in range(LISTED - len(listed)):
+    for _ in range(LISTED):
         versions = {f"{rng.randrange(2)}.{rng.randrange(9)}.{rng.randrange(5)}" for _ in range(11)}
         entries.append(wire.VersionsEntry(f"other_{rng.getrandbits(40):x}", (*sorted(versions),)))
     entries.sort(key=lambda entry: entry.name)
     dated = (
-        wire.NamesEntry(entry.name, PUBLISHED + timedelta(seconds=rng.randrange(10**7)))
+        wire.NamesEntry(
+            entry.name, PUBLISHED + timedelta(seconds=crc32(entry.name.encode()) % 10**7)
+        )
         for entry in entries
     )
     files["/names"] = wire.seal(wire.encode_names("hexpm", dated), key)
@@ -129,10 +138,14 @@ def serving(
         process.join()
 
 
+def _etags(files: Mapping[str, bytes]) -> dict[str, str]:
+    return {path: f'"{hashlib.sha256(body).hexdigest()[:32]}"' for path, body in files.items()}
+
+
 def _serve(
     files: Mapping[str, bytes], upstream: MockUpstream, port: int, freshness: bool, handshakes: bool
 ) -> None:
-    tags = {path: f'"{hashlib.sha256(body).hexdigest()[:32]}"' for path, body in files.items()}
+    served, tags = dict(files), _etags(files)
     idle: set[asyncio.Transport | None] = set()
 
     async def respond(request: web.Request) -> web.Response:
@@ -146,15 +159,21 @@ def _serve(
         idle.discard(request.transport)
         await asyncio.sleep(round_trips * upstream.delay_s.value)
         idle.add(request.transport)
-        if request.path not in files:
+        if request.path not in served:
             return web.Response(status=404)
         headers = {"ETag": tags[request.path]}
         if freshness and request.path.startswith(("/packages/", "/names", "/versions")):
             headers[FRESHNESS] = _freshness_header(request.path)
         if request.headers.get("If-None-Match") == headers["ETag"]:
             return web.Response(status=304, headers=headers)
-        return web.Response(body=files[request.path], headers=headers)
+        return web.Response(body=served[request.path], headers=headers)
 
-    application = web.Application()
+    async def publish(request: web.Request) -> web.Response:
+        served.update(added := msgpack.unpackb(await request.read()))
+        tags.update(_etags(added))
+        return web.Response()
+
+    application = web.Application(client_max_size=0)
+    application.router.add_post(PUBLISH, publish)
     application.router.add_get("/{path:.*}", respond)
     web.run_app(application, host="127.0.0.1", port=port, print=None, backlog=1024, access_log=None)
