@@ -970,7 +970,7 @@ class Config:
         32 * 1024 * 1024,
         "Budget per minute and node for new releases and dependencies that no client has "
         "requested yet; 0 disables read-ahead",
-        scope="cluster",
+        scope="voters",
         unit="bytes",
         bare=False,
         live=True,

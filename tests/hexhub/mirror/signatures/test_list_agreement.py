@@ -90,8 +90,9 @@ def test_compact_entries_behave_like_a_dictionary():
     [(PUBLISHED, True, 70), (LATER, True, 1500), (PUBLISHED, False, 1500)],
 )
 def test_only_hexpm_is_known_to_end_replacements_after_an_hour(first, is_hexpm, minutes):
-    old, *new = PACKAGE.releases
-    releases = (replace(old, published_at=first), *(replace(e, published_at=LATER) for e in new))
-    agreement = compare(replace(PACKAGE, releases=releases), LISTED, LATER, is_hexpm=is_hexpm)
+    (old,) = PACKAGE.releases
+    releases = (replace(old, published_at=first), replace(old, version="2.0.0", published_at=LATER))
+    listed = replace(LISTED, versions=LISTED.versions | {"2.0.0"})
+    agreement = compare(replace(PACKAGE, releases=releases), listed, LATER, is_hexpm=is_hexpm)
     assert agreement.settled_at == LATER + timedelta(minutes=minutes)
     assert agreement.is_young(LATER)
