@@ -125,8 +125,8 @@ class Mirror:
         self.imports = CacheImport(files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
-        allowance = Allowance(upstream, self.detection, store, storage, clock)
-        steps = Steps(upstream, files, self.names, self.verdicts, allowance, lambda: self.quota)
+        allowance = Allowance(upstream, self.detection, store, storage, clock, lambda: self.quota)
+        steps = Steps(upstream, files, self.names, self.verdicts, allowance)
         self.read_ahead = ReadAhead(files, self.verdicts, active_rules, allowance, steps)
         self.now = clock.now
         self.active_rules = active_rules

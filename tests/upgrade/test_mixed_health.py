@@ -90,5 +90,11 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
             assert finding["message"] == "not checked: it has sent no results (version 0.7.0)"
         else:
             until(lambda: "not checked" not in str(doctor(new)[2]), "the older member's results")
+            until(
+                lambda: any(
+                    each["level"] == "bad" and "hub1" in each["members"] for each in doctor(new)[2]
+                ),
+                "the older member's problem",
+            )
     finally:
         members.stop()

@@ -512,6 +512,8 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     if (ahead := value.get("read_ahead")) and (ahead["enabled"] or ahead["files"]):
         share = f", {ahead['used_bytes'] / ahead['bytes']:.0%} used" if ahead["bytes"] else ""
         lines.append(f"ahead     {format_size(ahead['bytes'])} read ahead{share}")
+        if ahead["suspended"]:
+            lines.append(f"          suspended: {ahead['suspended']}")
     show(value, as_json, "\n".join(lines))
 
 

@@ -199,15 +199,17 @@ class Upstream:
         return self._latencies[site].slow
 
     @property
-    def has_spare_capacity(self) -> bool:
-        """Whether the upstream and the link are well enough for requests that no client awaits."""
-        return (
-            not self.settings.offline
-            and self.circuit.state == "closed"
-            and self._read_ahead_circuit.state != "open"
-            and self._clock.monotonic() >= self._read_ahead_resumes_at
-            and not (self.is_slow("repo") or self.limits.is_link_busy)
-        )
+    def read_ahead_obstacle(self) -> str | None:
+        """Why the upstream or the link cannot take requests that no client awaits."""
+        if self.settings.offline:
+            return "the mirror is offline or paused"
+        if self._clock.monotonic() < self._read_ahead_resumes_at:
+            return "the upstream returned 429 in the last hour"
+        if self.circuit.state != "closed" or self._read_ahead_circuit.state == "open":
+            return "requests to the upstream fail"
+        if self.is_slow("repo") or self.limits.is_link_busy:
+            return "the upstream or its link is slow"
+        return None
 
     def spare_connection(self) -> AbstractAsyncContextManager[None]:
         """Hold a connection for read-ahead. Its fetch starts afterwards, so no client joins a queue."""

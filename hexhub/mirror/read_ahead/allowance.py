@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 
 from cluster import Store
 from hexhub.clock import Clock
@@ -30,7 +31,9 @@ class Allowance:
         store: Store,
         storage: Storage,
         clock: Clock,
+        quota: Callable[[], int],
     ) -> None:
+        self._quota = quota
         self._upstream = upstream
         self._detection = detection
         self._store = store
@@ -58,7 +61,7 @@ class Allowance:
         """Whether a download may start now, if the volume has room."""
         self.spend(0)
         has_budget = self._spent < self._upstream.settings.read_ahead
-        return has_budget and self.is_enabled and self._upstream.has_spare_capacity
+        return has_budget and self.is_enabled and not self._upstream.read_ahead_obstacle
 
     def spend(self, size: int) -> None:
         """Subtract bytes from the budget, which refills continuously."""
@@ -66,9 +69,20 @@ class Allowance:
         refilled = budget * (now - self._spent_at) / BUDGET_PERIOD_S
         self._spent, self._spent_at = max(0.0, self._spent - refilled) + size, now
 
-    def fits_quota(self, quota: int) -> bool:
+    @property
+    def fits_quota(self) -> bool:
         """Whether the quota leaves room for another tarball."""
-        return not quota or self.cached_bytes < quota * QUOTA_SHARE
+        return not self._quota() or self.cached_bytes < self._quota() * QUOTA_SHARE
+
+    async def describe_suspension(self) -> str | None:
+        """Return why read-ahead caches no new releases now, although it is enabled."""
+        if not self.is_enabled:
+            return None
+        if await self.is_volume_full():
+            return "the volume is full; free some space"
+        if not self.fits_quota and math.isfinite(self.cached_bytes):
+            return "the cache has reached its quota; raise it, or evict files"
+        return self._upstream.read_ahead_obstacle
 
     async def is_volume_full(self) -> bool:
         """Whether caching is paused. A burst of downloads shares one measurement."""

@@ -7,10 +7,10 @@ therefore downloads each file once, and no other member decodes it before a clie
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum, auto
+from itertools import islice
 
 import msgspec
 
@@ -37,6 +37,8 @@ class Step(msgspec.Struct, frozen=True):
     package: str
     requirement: str | None
     with_tarball: bool = False
+    skipped: int = 0
+    """The number of better releases whose dependencies have no allowed version."""
 
 
 class Outcome(StrEnum):
@@ -54,6 +56,7 @@ class Result(msgspec.Struct, kw_only=True):
     is_new: bool = False
     """Whether this step downloaded the entry."""
     tarball: str | None = None
+    tarball_checksum: bytes | None = None
     dependencies: tuple[Step, ...] = ()
     until: datetime | None = None
     """When the rules may select another release."""
@@ -71,22 +74,21 @@ class Steps:
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
         allowance: Allowance,
-        quota: Callable[[], int],
     ) -> None:
         self._upstream = upstream
         self._files = files
         self._names = names
         self._verdicts = verdicts
         self._allowance = allowance
-        self._quota = quota
         self._entry_policy = replace(files.package, is_read_ahead=True)
         self._tarball_policy = replace(files.tarball, is_read_ahead=True)
         self._tarballs = asyncio.Semaphore(TARBALLS_MAX)
         self._delegated = asyncio.Semaphore(DELEGATED_MAX)
 
-    def is_cached(self, path: str) -> bool:
-        """Whether a file needs no download."""
-        return self._files.index.get(path) is not None
+    def is_cached(self, path: str, checksum: bytes | None = None) -> bool:
+        """Whether a file needs no download. An entry can arrive before its old tarball's eviction."""
+        row = self._files.index.get(path)
+        return row is not None and checksum in (None, row.checksum)
 
     def is_known(self, package: str) -> bool:
         """Whether a package's entry is cached or being fetched."""
@@ -148,8 +150,9 @@ class Steps:
         verdicts = await self._verdicts.of_package(known, download=False)
         result.until = verdicts.until
         matching = resolution.candidates(known.releases.values(), step.requirement)
-        release = next((each for each in matching if not verdicts.blocks(each.version)), None)
-        if release is not None:
+        allowed = (each for each in matching if not verdicts.blocks(each.version))
+        if (release := next(islice(allowed, step.skipped, None), None)) is not None:
+            result.tarball_checksum = release.outer_checksum
             result.tarball = f"tarballs/{step.package}-{release.version}.tar"
             result.dependencies = tuple(
                 # mix requests the entry of an optional dependency, even if it does not install it.
@@ -166,7 +169,7 @@ class Steps:
         async with self._upstream.spare_connection():
             if await allowance.is_volume_full() or not allowance.is_available:
                 raise _Postponed
-            if policy.is_archive and not allowance.fits_quota(self._quota()):
+            if policy.is_archive and not allowance.fits_quota:
                 raise _Postponed
             self._names.require_public(name)
             if self.is_cached(path):

@@ -41,7 +41,7 @@ BATCH_ROWS = 50
 
 @dataclass(frozen=True, slots=True)
 class _Finished:
-    """A walk's selection holds `until` then, unless the rules or one of its files change."""
+    """A walk's selection holds `until` then, unless the rules or one of its entries change."""
 
     selected: Mapping[str, bytes | None]
     rules: int
@@ -130,13 +130,11 @@ class ReadAhead:
     def _still_holds(self, walk: _Finished) -> bool:
         if walk.rules != self._rules.changes or walk.until <= self._now():
             return False
-        for path, checksum in walk.selected.items():
-            if (row := self._index.get(path)) is None:
-                if walk.retry_delay is None:
-                    return False
-            elif checksum not in (None, row.checksum):
-                return False
-        return True
+        # An evicted file does not count, or a quota would make the hub download it in a loop.
+        return not any(
+            checksum and (row := self._index.get(path)) and row.checksum != checksum
+            for path, checksum in walk.selected.items()
+        )
 
     async def _had_cooldown(self, row: CachedFile) -> bool:
         """For clients, the end of a cooldown is a new release, although the entry is unchanged."""

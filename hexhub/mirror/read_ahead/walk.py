@@ -6,11 +6,14 @@ import asyncio
 from collections.abc import Iterable
 from datetime import datetime
 
+from msgspec.structs import replace
+
 from hexhub.mirror.read_ahead.steps import Outcome, Result, Step, Steps
 from hexhub.mirror.registry.list_poller import PACKAGES
 
 STEPS_MAX = 2000
 """A Phoenix application needs about 300."""
+FALLBACKS_MAX = 5
 
 
 class Walk:
@@ -21,6 +24,8 @@ class Walk:
         self._with_tarballs = with_tarballs
         self._only_new = only_new
         self._seen: set[Step] = set()
+        self._dependencies: dict[Step, tuple[Step, ...]] = {}
+        self._unsatisfiable: set[Step] = set()
         self.selected: dict[str, bytes | None] = {}
         """The paths of all selected files, with the checksums of the entries."""
         self.outcomes: set[Outcome] = set()
@@ -28,17 +33,31 @@ class Walk:
 
     async def run(self, package: str, requirements: Iterable[str]) -> None:
         """Cache the best release for each requirement, and its dependencies."""
-        roots = [Step(package, each) for each in requirements]
-        self._seen.update(roots)
-        async with asyncio.TaskGroup() as group:
-            for step in roots:
-                group.create_task(self._visit(group, step, is_root=True))
+        pending = [Step(package, each) for each in requirements]
+        while pending and len(self._seen) < STEPS_MAX:
+            self._seen.update(pending)
+            async with asyncio.TaskGroup() as group:
+                for step in pending:
+                    group.create_task(self._visit(group, step, is_root=True))
+            pending = [] if self._only_new else self._fallbacks()
+
+    def _fallbacks(self) -> list[Step]:
+        """A resolver tries the next release if a required dependency has no allowed version."""
+        rejected = (
+            replace(step, skipped=step.skipped + 1)
+            for step, needs in self._dependencies.items()
+            if step.skipped < FALLBACKS_MAX and not self._unsatisfiable.isdisjoint(needs)
+        )
+        return [each for each in rejected if each not in self._seen]
 
     async def _visit(self, group: asyncio.TaskGroup, step: Step, *, is_root: bool = False) -> None:
         result = await self._run(step)
         if self._only_new and not (is_root or result.is_new):
             return
         self.selected.setdefault(PACKAGES + step.package, result.checksum)
+        self._dependencies[step] = result.dependencies
+        if step.requirement and result.outcome is Outcome.DONE and result.tarball is None:
+            self._unsatisfiable.add(replace(step, skipped=0))
         for each in result.dependencies:
             is_reached = self._only_new and self._steps.is_known(each.package)
             if not is_reached and each not in self._seen and len(self._seen) < STEPS_MAX:
@@ -48,8 +67,8 @@ class Walk:
             return  # the client is about to request this tarball, and knows the version
         if self._with_tarballs and result.tarball and result.tarball not in self.selected:
             self.selected[result.tarball] = None
-            if not self._steps.is_cached(result.tarball):
-                await self._run(Step(step.package, step.requirement, with_tarball=True))
+            if not self._steps.is_cached(result.tarball, result.tarball_checksum):
+                await self._run(replace(step, with_tarball=True))
 
     async def _run(self, step: Step) -> Result:
         result = await self._steps.run(step)

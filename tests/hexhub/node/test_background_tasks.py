@@ -18,7 +18,7 @@ NOT_CONFIGURED_HERE = {
     *("rate_limit_sync", "storage_backfill", "replica_eviction", "replica_sweep", "replica_upload"),
     *("storage_migration", "storage_migration_fetch", "storage_sharing"),
     *("mirror_poll", "mirror_refresh", "mirror_signatures", "restored_hub", "backup_assignment"),
-    *("docs_index", "saved_lists", "tls_certificate"),
+    *("docs_index", "saved_lists", "tls_certificate", "mirror_read_ahead"),
 }
 """These need an upstream or a cluster, or start with the listener."""
 

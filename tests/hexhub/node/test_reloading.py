@@ -70,6 +70,7 @@ LIVE: dict[str, Seen] = {
     "upstream_retry_delay": ("77", lambda hub: upstream(hub).retry_delay_s, 0.077),
     "upstream_connections": ("3", lambda hub: upstream(hub).connections, 3),
     "upstream_polling": ("false", lambda hub: upstream(hub).polling, False),
+    "upstream_read_ahead": ("0", lambda hub: upstream(hub).read_ahead, 0),
     "upstream_verify": ("tls", lambda hub: hub.mirror and hub.mirror.trust.admits_tls, True),
     "upstream_wait": ("4321", lambda hub: upstream(hub).wait_s, 4.321),
     "apply": ("/hub.yaml", lambda hub: hub.config_file.path, Path("/hub.yaml")),

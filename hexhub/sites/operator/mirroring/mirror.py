@@ -265,7 +265,7 @@ async def list_rejected(call: Call) -> object:
 @routes.get("/mirror/stats", allow=READ)
 @Spec(
     returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
-    read_ahead: {enabled: bool, files: int, bytes: int, used_bytes: int},
+    read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, under_way=in_flight: int}}""",
@@ -291,6 +291,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "quota": mirror.quota,
         "read_ahead": {
             "enabled": mirror.read_ahead.allowance.is_enabled,
+            "suspended": await mirror.read_ahead.allowance.describe_suspension(),
             **asdict(await mirror.cached.read_ahead_totals()),
         },
         "removed_upstream": mirror.cached.removed_count,

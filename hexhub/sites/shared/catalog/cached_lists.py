@@ -9,8 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from hexhub.derived import table_scans
-from hexhub.schema import PUBLIC, CachedFile, Package
+from hexhub.schema import PUBLIC, Package
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -59,7 +58,7 @@ async def newest(hub: Hub, kind: str = "tarballs") -> list[CachedPackage]:
 async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
     assert hub.mirror is not None
     found: dict[str, dict[str, CachedPackage]] = {kind: {} for kind in KINDS}
-    async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
+    async for rows in hub.mirror.cached.batches():
         for row in rows:
             kind, _, file = row.path.partition("/")
             if kind not in KINDS or row.removed_at is not None:

@@ -104,6 +104,7 @@ async def list_cached(call: Call) -> StreamResponse:
         packages=len(by_name),
         registry=registry,
         read_ahead=await mirror.cached.read_ahead_totals(),
+        suspension=await mirror.read_ahead.allowance.describe_suspension(),
         removed=sum(each.removed for each in by_name.values()),
     )
 

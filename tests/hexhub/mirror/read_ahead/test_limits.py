@@ -42,6 +42,8 @@ async def test_a_postponed_walk_resumes(world, node, monkeypatch, cause):
                 patch.setattr(mirror, "quota", mirror.cached.tarball("web", "1.0.0").size)
                 assert await mirror.files_to_evict(mirror.quota) == []
         await release(world, node)
+        is_reported = "suspended: the" in (await node("mirror", "stats")).out
+        assert is_reported == (cause not in ("zero", "older member"))
     assert world.upstream.requests[NEW] == 0
     adjust(node, read_ahead=1 << 20)
     await follow(world, node)

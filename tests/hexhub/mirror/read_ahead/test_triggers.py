@@ -102,6 +102,19 @@ async def test_rules_select_the_release_and_apply_when_it_is_served(world, node)
     assert unrequested(node) == WALKED
 
 
+async def test_a_blocked_indirect_dependency_selects_the_next_release(world, node):
+    await add_rules(node, "deny bad")
+    for name, version, needs in (
+        ("bad", "1.0.0", []),
+        ("lib", "1.0.0", ["bad"]),
+        ("web", "1.0.2", ["lib"]),
+    ):
+        world.upstream.publish(name, version, needs=needs)
+    await release(world, node)
+    assert unrequested(node) >= WALKED
+    assert world.upstream.requests["/tarballs/bad-1.0.0.tar"] == 0
+
+
 async def test_no_withheld_foreign_or_invalid_name_is_requested(world, node):
     assert (await node("package", "reserve", "acme_*")).code == 0
     foreign = Dependency("billing", "~> 1.0", repository="acme")
@@ -143,7 +156,9 @@ async def test_a_cluster_downloads_once_and_any_node_clears_the_mark(world):
     world.upstream.statuses["/tarballs/web-1.0.2.tar"] = 429
     world.upstream.publish("web", "1.0.2")
     await follow(world, *nodes)
-    await eventually(lambda: not any(mirror_of(n).upstream.has_spare_capacity for n in nodes))
+    await eventually(
+        lambda: all("429" in str(mirror_of(n).upstream.read_ahead_obstacle) for n in nodes)
+    )
 
 
 async def test_a_young_release_is_revalidated_in_the_background(world, node):

@@ -37,6 +37,8 @@ async def test_listings_and_exports_omit_it(world, node):
     assert await paths(node, "list", "--unrequested") - listed == WALKED
     assert await paths(node, "verify") >= WALKED
     assert "never" in (await node("mirror", "show", "extra", "--unrequested")).out
+    page = (await request(node, "/packages", Accept="text/html")).body
+    assert (b"/packages/web" in page, b"/packages/extra" in page) == (True, False)
     await world.transfer(node, offline := await world.start("offline", hexhub_offline="true"))
     assert await paths(offline, "list", "--unrequested") == listed
     assert unrequested(node) == WALKED
@@ -68,6 +70,12 @@ async def test_an_export_has_the_tarball_that_a_license_rule_needs(node):
     await add_rules(node, "license deny AGPL-*")
     await request(node, "/repo/packages/extra")
     assert unrequested(node) == {NEW[1:]}
+
+
+async def test_an_evicted_file_is_not_downloaded_again_in_a_loop(world, node):
+    await output(node, "evict", "--path", NEW[1:])
+    await follow(world, node, hours=1)
+    assert world.upstream.requests[NEW] == 1
 
 
 async def test_it_is_evicted_first_and_with_its_package(node):
@@ -113,7 +121,7 @@ async def test_statistics_show_the_used_share_and_no_saving_for_the_first_reques
     for _ in range(2):
         await request(node, NEW)
     total = sum(len(world.upstream.files[f"/{path}"]) for path in WALKED)
-    expected = {"enabled": True, "files": 3, "bytes": total, "used_bytes": size}
+    expected = {"enabled": True, "suspended": None, "files": 3, "bytes": total, "used_bytes": size}
     assert (await output(node, "stats"))["read_ahead"] == expected
     assert f"{size / total:.0%} used" in (await node("mirror", "stats")).out
     await hub.counters.flush()
