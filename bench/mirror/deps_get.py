@@ -10,7 +10,7 @@ the old versions after new releases. The other revalidates entries after two min
 At least 130 s pass before the cached install, and between the new releases and their install.
 
 Needs nginx and haproxy. Prefers the current clients that `scripts/test.sh --gate` installs, in
-PROGRAMS_DIR or .venv/programs, to those on PATH. It takes about 15 minutes.
+PROGRAMS_DIR or .venv/programs, to those on PATH. It takes about 20 minutes.
 """
 
 from __future__ import annotations

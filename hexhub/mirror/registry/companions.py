@@ -1,7 +1,8 @@
 """Revalidates a build's packages with advisories together, when a client requests the first one.
 
 The lists cannot confirm such a package. A client without a lock file discovers its dependencies
-level by level, and would wait for one upstream round trip on each.
+level by level, and would wait for one upstream round trip on each. Read-ahead does not cover
+this, because it fetches only missing files.
 """
 
 from __future__ import annotations
