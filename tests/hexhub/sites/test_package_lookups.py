@@ -28,6 +28,7 @@ EXCEPTIONS = {
     "shared/configuration/advisory_effects.py _affected_releases": "only hub administrators import",
     "shared/configuration/rule_effects.py _resolve": "only hub administrators manage rules",
     "shared/configuration/rule_effects.py _known_versions": "only hub administrators manage rules",
+    "shared/configuration/blocked_dependencies.py _Search": "only hub administrators manage rules",
     "shared/content/archives.py viewer": "test mode has no access control under /repo",
     "shared/catalog/availability.py blocked_in_list": "annotates the entries that a lookup returned",
     "shared/catalog/download_history.py read_page": "is unrestricted only on the administration page",

@@ -77,8 +77,7 @@ class _Search:
                     f"{repository}/{name} {release.version} (rule '{display_name(verdict.rule.id)}')"
                 )
             for each in release.dependencies:
-                # The caller may have no access to a third repository.
-                if not each.optional and each.repository in (None, repository, PUBLIC):
+                if not each.optional:
                     found |= await self.blockers(
                         each.repository or repository, each.package, each.requirement
                     )
