@@ -79,7 +79,7 @@ def _reading_ahead(call: Call, mirror: Mirror, path: str) -> Iterator[None]:
     """Start a walk after the first successful request for a registry entry."""
     is_first = path.startswith("packages/") and not mirror.cached.is_requested(path)
     yield
-    if is_first:
+    if is_first and not call.hub.state.is_copy:  # a copy stores no objects
         # rebar3 downloads one tarball at a time. mix is parallel, and would only see more waste.
         is_serial = client_workarounds.is_rebar3(call.user_agent)
         mirror.read_ahead.follow(_name(path), with_tarballs=is_serial)

@@ -7,9 +7,11 @@ therefore downloads each file once, and no other member decodes it before a clie
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum, auto
+from functools import partial
 from itertools import islice
 
 import msgspec
@@ -121,8 +123,9 @@ class Steps:
             if step.with_tarball:
                 async with self._tarballs:  # first, because the rules can change during the wait
                     await self._select(step, result)
-                    if result.tarball is not None:
-                        await self._cache(name, result.tarball, self._tarball_policy)
+                    if (path := result.tarball) is not None:
+                        holds = partial(self._selects, step, path)
+                        await self._cache(name, path, self._tarball_policy, holds)
                 await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
@@ -161,7 +164,17 @@ class Steps:
                 if each.repository in (None, PUBLIC)
             )
 
-    async def _cache(self, name: str, path: str, policy: CachePolicy) -> bool:
+    async def _selects(self, step: Step, tarball: str) -> bool:
+        await self._select(step, result := Result())
+        return result.tarball == tarball
+
+    async def _cache(
+        self,
+        name: str,
+        path: str,
+        policy: CachePolicy,
+        is_selected: Callable[[], Awaitable[bool]] | None = None,
+    ) -> bool:
         """Cache a missing file, and return whether this call downloaded it."""
         cache, allowance = self._files.cache, self._allowance
         if self.is_cached(path):
@@ -170,6 +183,8 @@ class Steps:
             if await allowance.is_volume_full() or not allowance.is_available:
                 raise _Postponed
             if policy.is_archive and not allowance.fits_quota:
+                raise _Postponed
+            if is_selected and not await is_selected():  # a busy link can delay this for minutes
                 raise _Postponed
             self._names.require_public(name)
             if self.is_cached(path):

@@ -47,7 +47,7 @@ async def warn(hub: Hub, match: Match, repository: str, name: str, version: str)
     if not search.is_complete:
         match.warn(
             f"Some dependencies of {title} could not be looked up, so rules may still block them. "
-            "When the upstream responds, check this release with `hexhub rules explain`"
+            "When the hub can fetch or has imported them, check this release with `hexhub rules explain`"
         )
 
 

@@ -243,7 +243,7 @@ async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:
         return await hub.registry.filtered.blocked(target.repository, target.name)
     known = await mirror.releases.cached_package(target.name)
     found = await mirror.verdicts.of_package(known, download=False)
-    blocked = {key: each for key, each in found.blocked.items() if key not in found.unchecked}
+    blocked = {key: each for key, each in found.blocked.items() if found.blocks(key)}
     for version in set(versions) - known.releases.keys():  # cached, but removed upstream
         verdict = (await mirror.verdicts.of_release(known, version, download=False)).verdict
         if verdict.refused:

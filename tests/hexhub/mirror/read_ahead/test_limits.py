@@ -1,6 +1,7 @@
 """Read-ahead yields to clients, and its failures do not affect them."""
 
 import asyncio
+from contextlib import asynccontextmanager
 
 import pytest
 from aiohttp.web import Response
@@ -20,6 +21,7 @@ from tests.hexhub.mirror.read_ahead.walks import (
     request,
     unrequested,
 )
+from tests.hexhub.mirror.release_checks import add_rules
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
@@ -145,3 +147,19 @@ async def test_read_ahead_waits_while_half_of_the_connections_are_in_use():
             await asyncio.sleep(0)
             assert not waiting.done()
         await waiting
+
+
+async def test_a_rule_stops_a_download_that_waits_for_a_connection(world, node, monkeypatch):
+    upstream = mirror_of(node).upstream
+    connect = upstream.spare_connection
+
+    @asynccontextmanager
+    async def late_connection():
+        await add_rules(node, "deny web == 1.0.1")
+        async with connect():
+            yield
+
+    monkeypatch.setattr(upstream, "spare_connection", late_connection)
+    await release(world, node, needs=[])
+    assert world.upstream.requests[NEW] == 0
+    assert (await request(node, f"/repo{NEW}")).status == 403
