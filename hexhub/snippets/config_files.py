@@ -35,7 +35,9 @@ def rebar3_selector(target: Target) -> str:
 def mix_options(target: Target) -> str:
     """The project options beside a selector. Alone, `api_url` would apply to a hex.pm sign-in."""
     return f"""\
+# Prevents publishing to hex.pm.
 hex: [api_url: "{target.url}/api"],
+# Makes editors fetch from the hub.
 aliases: [
   "deps.get": [
     {setup_script.LOAD_SELECTOR},

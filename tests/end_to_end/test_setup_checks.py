@@ -66,7 +66,7 @@ def test_a_signature_error_names_the_plain_setup_of_an_open_mirror(world, laptop
     with replace_signatures(world, SECOND):
         job = world.block("mix, CI: Run", SECOND)
         output = laptop.try_run(f"export HUB_KEY={world.key(SECOND)}\n{job}")
-    assert (output.code, f"{SECOND}/setup#plain-setup" in output.text) == (1, True), output.text
+    assert (output.code, f"{SECOND}/setup/plain" in output.text) == (1, True), output.text
 
 
 def test_unknown_output_of_hex_neither_stops_a_job_nor_passes(world, laptop):

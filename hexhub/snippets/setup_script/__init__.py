@@ -18,7 +18,7 @@ from hexhub.formats.git import git_names
 
 SECTIONS = (
     *("main", "hub", "http", "profile", "machine", "authorities", "project", "project_checks"),
-    *("edits", "fetch_check", "mix_check", "tools", "programs", "old_setup", "common"),
+    *("edits", "removal", "fetch_check", "mix_check", "tools", "programs", "old_setup", "common"),
 )
 NEWEST_HEX, NEWEST_REBAR3 = "2.6.0", "3.28.0"
 """The newest clients that are known to accept the hub's RSA key for `hexpm`."""

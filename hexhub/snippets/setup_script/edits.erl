@@ -85,7 +85,8 @@ mix_edits(Projects, Names, Dir, Profile) ->
     Requests =
         [{selector, utf8(File), utf8(Config), [iolist_to_binary(Text) || Text <- Candidates]}
          || {#{file := File, selector := Config}, #{content := Candidates}} <- Selectors] ++
-        [{options, utf8(File), [{Keys, utf8(Code)} || {_, Keys, Code} <- List]} || {#{file := File}, List} <- Options],
+        [{options, utf8(File), [{Keys, utf8(Code), utf8(purpose(hd(Keys)))} || {_, Keys, Code} <- List]}
+         || {#{file := File}, List} <- Options],
     {Contents, Sources} = lists:split(length(Selectors), plan_mix_edits(Requests, Dir, Profile)),
     Edits = [Edit#{content := Content} || {{_, Edit}, Content} <- lists:zip(Selectors, Contents)],
     %% Without a selector, `api_url` would apply to the user's hex.pm sign-in.
@@ -111,9 +112,22 @@ mix_selector_edits(#{selector := File} = Project) ->
     Current = case read(File) of <<>> -> "import Config"; Text -> trim_end(Text) end,
     case has_selector(Project) of
         %% A file that returns a keyword list must end with it.
-        false -> [edit(required, File, Selector, [[Current, "\n\n", Selector], [Selector, "\n", Current, "\n"]])];
+        false -> [edit(required, File, Selector,
+                       above_imports(Current, Selector) ++ [[Current, "\n\n", Selector], [Selector, "\n", Current, "\n"]])];
         true -> [upgrade_selector(File, Selector) || has_old_selector(Project)]
     end.
+
+%% Phoenix's comment says that import_config must remain at the bottom. The selector goes above the
+%% top-level statement that calls it, and above that statement's comment.
+above_imports(Current, Selector) ->
+    Source = iolist_to_binary(Current),
+    Statement = "(?m)^(?:#.*\\n)*+(?:(?:if|unless|case|for) .*\\n(?:[ \\t].*\\n|\\r?\\n)*?[ \\t]|(?:if|unless|for) |(?=import_config))"
+                "[^#\\n]*\\bimport_config\\b",
+    [[Above, Selector, "\n", Below, "\n"]
+     || {match, [{Start, _}]} <- [re:run(Source, Statement)], {Above, Below} <- [split_binary(Source, Start)],
+        %% In a heredoc or an unindented block, the selector would not run.
+        length(binary:matches(Above, <<"\"\"\"">>)) rem 2 == 0,
+        length(re:split(Above, "(?m)^[^#\\s].*\\bdo\\s*$")) =< length(re:split(Above, "(?m)^end\\b"))].
 
 %% Only the differing lines change, because a formatter may have wrapped or moved the others.
 %% They also retain a former host name, which is the only one that a teammate's profile may have.
@@ -137,11 +151,13 @@ mix_options(#{file := File}, Names) ->
         [{recommended, [aliases, 'deps.get'], "[@LOAD_SELECTOR@, \"deps.get\"]"}] ++
         [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
 
+purpose(hex) -> "Prevents publishing to hex.pm";
+purpose(aliases) -> "Makes editors fetch from the hub";
+purpose(package) -> "Prevents a public release".
+
 option_edit(File, {Kind, [Section, Key], Code}, Source) ->
-    Purpose = #{hex => "Prevents publishing to hex.pm", aliases => "Makes editors fetch from the hub",
-                package => "Prevents a public release"},
     Lines = format("# ~ts. Merge it with any other ~p: option.~n~p: [~ts: ~ts],",
-                   [maps:get(Section, Purpose), Section, Section, string:replace(format("~p", [Key]), "'", "\"", all), Code]),
+                   [purpose(Section), Section, Section, string:replace(format("~p", [Key]), "'", "\"", all), Code]),
     edit(Kind, File, Lines, case matches(Code, "\"ORGANIZATION\"") of true -> manual; false -> Source end).
 
 %%% rebar3

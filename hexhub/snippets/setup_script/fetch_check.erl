@@ -74,7 +74,7 @@ fetch_failure(Tool, Output, Dir, Profile) ->
     Known = #{mix => "Hex @NEWEST_HEX@ is the newest version that is known to work. "
                      "To install it, run: mix local.hex @NEWEST_HEX@ --force",
               rebar3 => "rebar3 @NEWEST_REBAR3@ is the newest version that is known to work. Install that version."},
-    Plain = ["\nTo keep this version of Hex, use the plain setup: " ?PUBLIC_URL "/setup#plain-setup"
+    Plain = ["\nTo keep this version of Hex, use the plain setup: " ?PUBLIC_URL "/setup/plain"
              || Tool == mix, maps:get(has_open_mirror, Profile, false)],
     Advice =
         [{"unknown_ca|Unknown CA", format("Set HEX_CACERTS_PATH to the CA's PEM file, and run: ~ts --yes", [saved_command(Dir)])},

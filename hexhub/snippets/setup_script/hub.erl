@@ -115,7 +115,8 @@ verify_access(Key, Required) ->
             Response -> fail("The hub returned no profile: ~ts", [describe_response(Response)])
         end,
     [fail("The credential cannot fetch from the organization ~ts. Check its name, your membership "
-          "and the key's permissions.", [Name])
+          "and the key's permissions.~ts",
+          [Name, [[" It can fetch from: ", lists:join(", ", Organizations), "."] || Organizations /= []]])
      || Name <- Required, not lists:member(Name, Organizations)],
     %% A key for named packages cannot read their organization's list.
     Listable = [Name || Name <- Required ++ Organizations, not is_map_key(Name, maps:get(packages, Access))],

@@ -125,6 +125,7 @@ setup(Arguments, Dir, Options) ->
         true -> offer_selectors(Projects, Names, Dir, New, Options);
         false -> [warn("~ts", [Problem]) || Problem <- other_hub_problems(active_selectors(default_projects()))]
     end,
+    describe_nested_projects(Projects, Dir),
     Result =
         case project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) of
             [] -> check_new_profile(Projects, Dir, New, Options);
@@ -191,6 +192,7 @@ status(Dir) ->
     Found = projects(),
     Projects = [Project || not selects_other_hub(Found), Project <- Found],
     describe_selection(Projects, Dir),
+    describe_nested_projects(Projects, Dir),
     Local = profile_problems(Dir, Profile) ++ other_hub_problems(active_selectors(Found)) ++
         project_problems(Projects, Dir, Profile),
     Online =
@@ -243,8 +245,9 @@ logout(Dir) ->
 undo(Dir) ->
     Profile = require_profile(Dir),
     SignIn = stored_sign_in(Dir),
+    Remaining = [["\n", describe_undo()] || Dir == default_directory()],
     remove_rebar3_authorities(Dir, Profile),
     delete_profile(Dir, Profile),
     revoke_sign_in(SignIn, Profile),
     revoke_stored_key(Profile),
-    print("Deleted the profile in ~ts. If a shell profile reads its env.sh, remove that line.", [Dir]).
+    print("Deleted the profile in ~ts. If a shell profile reads its env.sh, remove that line.~ts", [Dir, Remaining]).

@@ -21,8 +21,8 @@ defmodule HexHub.Edits do
   def plan({:options, project, options}) do
     in_project(project, fn ->
       {results, _} =
-        Enum.map_reduce(options, File.read!("mix.exs"), fn {keys, code}, source ->
-          result = with :error <- attempt(fn -> add_option(source, keys, code) end), do: :manual
+        Enum.map_reduce(options, File.read!("mix.exs"), fn option, source ->
+          result = with :error <- attempt(fn -> add_option(source, option) end), do: :manual
           {result, if(is_binary(result), do: result, else: source)}
         end)
 
@@ -32,7 +32,7 @@ defmodule HexHub.Edits do
 
   defp in_project(file, function), do: File.cd!(Path.dirname(file), function)
 
-  defp add_option(source, [section, key] = keys, code) do
+  defp add_option(source, {[section, key] = keys, code, purpose} = option) do
     config = load_project(source)
     {value, _} = Code.eval_string(code)
     current = config[section][key]
@@ -40,14 +40,14 @@ defmodule HexHub.Edits do
     cond do
       section == :package and (config[:package] == nil or current != nil) -> :unneeded
       current == value -> :unneeded
-      current == nil -> try_option(source, keys, code, value)
-      section == :aliases -> extend_alias(source, keys, hd(value), current)
+      current == nil -> try_option(source, option, value)
+      section == :aliases -> extend_alias(source, keys, purpose, hd(value), current)
       true -> :manual
     end
   end
 
   # 0.7.0 always loaded the configuration again, which discarded the values of runtime.exs.
-  defp extend_alias(source, keys, step, ["loadconfig" | rest]) do
+  defp extend_alias(source, keys, _, step, ["loadconfig" | rest]) do
     old = ~r/("deps\.get":\s*\[\s*)"loadconfig"(,?\s*)/
 
     # A teammate's saved script of 0.7.0 adds its step before the current one.
@@ -59,40 +59,49 @@ defmodule HexHub.Edits do
     end
   end
 
-  defp extend_alias(source, keys, step, current) do
+  defp extend_alias(source, keys, purpose, step, current) do
     if is_function(hd(current)) and source =~ ":hub_selected",
       do: :unneeded,
-      else: try_option(source, keys, @first_step, [step | current])
+      else: try_option(source, {keys, @first_step, purpose}, [step | current])
   end
 
-  defp try_option(source, keys, code, value) do
+  defp try_option(source, {keys, _, _} = option, value) do
     encoder = &{:ok, {:literal, &2, [&1]}}
     tree = Code.string_to_quoted!(source, columns: true, literal_encoder: encoder)
-    check_option(source, insert(source, tree, {:project, [], []}, keys, code), keys, value)
+    check_option(source, insert(source, tree, {:project, [], []}, option), keys, value)
   end
 
   defp check_option(source, edited, [section, key], value) do
     edited = format_like(source, edited, "mix.exs")
-    expect = &Keyword.put(&1, section, Keyword.put(Enum.to_list(&1[section] || []), key, value))
+    expect = &Keyword.put(&1, section, put_in(&1[section] || [], [key], value))
     if preserves?(&load_project/1, source, edited, expect), do: edited, else: :manual
   end
 
-  # Inserts `code` at the start of the innermost list that exists along `keys`.
-  defp insert(source, tree, expression, keys, code) do
+  # Inserts `code` at the start of the innermost list or map that exists along `keys`.
+  defp insert(source, tree, expression, {keys, code, purpose}) do
     {:literal, position, [elements]} = find_list(expression, tree)
 
     case for {{:literal, _, [key]}, value} <- elements, key == List.first(keys), do: value do
       [value | _] ->
-        insert(source, tree, value, tl(keys), code)
+        insert(source, tree, value, {tl(keys), code, purpose})
 
       [] ->
         {above, [line | below]} = Enum.split(String.split(source, "\n"), position[:line] - 1)
-        {left, right} = String.split_at(line, position[:column])
+        # Depending on Elixir's version, a map's column is that of `%` or of `{`.
+        offset = if String.at(line, position[:column] - 1) == "%", do: 1, else: 0
+        {left, right} = String.split_at(line, position[:column] + offset)
         rest = Enum.join([right | below], "\n")
         [space] = Regex.run(~r/\A\s*/, rest)
         comma = if space == "", do: ", ", else: ","
         entry = entry(keys, code) <> if(elements == [], do: "", else: comma)
-        Enum.join(above ++ [left], "\n") <> space <> entry <> rest
+        [indent] = Regex.run(~r/\A\s*/, line)
+
+        lines =
+          if space =~ "\n",
+            do: ["#{left}#{space}# #{purpose}."],
+            else: ["#{indent}# #{purpose}.", left]
+
+        Enum.join(above ++ lines, "\n") <> space <> entry <> rest
     end
   end
 
@@ -101,6 +110,7 @@ defmodule HexHub.Edits do
   defp entry([key | rest], code), do: entry([key], "[#{entry(rest, code)}]")
 
   defp find_list({:literal, _, [elements]} = list, _) when is_list(elements), do: list
+  defp find_list({:%{}, position, elements}, _), do: {:literal, position, [elements]}
   defp find_list({:__block__, _, expressions}, tree), do: find_list(List.last(expressions), tree)
 
   defp find_list({operator, _, [left, _]}, tree) when operator in [:++, :|>],

@@ -17,9 +17,25 @@ active_selectors(Projects) ->
     [Project || os:getenv("HUB_PROFILE") /= "off", Project <- Projects].
 
 other_hub_problems(Projects) ->
-    ["This project selects another hub. Use that hub's setup. If that is a former host name of this hub, "
-     "ask an administrator to add it to HEXHUB_ALTERNATE_URLS, and run the command on " ?HUB "/setup again."
-     || selects_other_hub(Projects)].
+    Others = [Project || Project <- Projects, selects_other_hub([Project])],
+    [format("This project selects another hub, or a former URL of this one. To use ~ts, remove these lines, "
+            "and run the setup again:~n~ts~n~nIf many projects have a former URL, ask an administrator to add it to "
+            "HEXHUB_ALTERNATE_URLS instead, and run the command on ~ts/setup again.",
+            [?PUBLIC_URL, describe_removal(Others), ?HUB])
+     || Others /= []].
+
+%% They are neither loaded nor edited, because some are public examples.
+describe_nested_projects(Projects, Dir) ->
+    Nested = [filename:dirname(File)
+              || Projects /= [], not is_machine_wide(Dir), Top <- filelib:wildcard("*"),
+                 not lists:member(hd(Top), "._"), not lists:member(Top, ["deps", "node_modules", "priv", "test", "tmp"]),
+                 Below <- filelib:wildcard("mix.exs", Top) ++ filelib:wildcard("*/mix.exs", Top), File <- [path(Top, Below)],
+                 [Known || #{file := Known} <- Projects, Known == File] == [],
+                 Config <- [beside(File, hd(literal_option(File, "config_path") ++ ["config/config.exs"]))],
+                 not (filelib:is_regular(Config) andalso has_selector(#{selector => Config}))],
+    Nested == [] orelse
+        print("These nested projects have no selector, so mix uses hex.pm in their directories: ~ts~n"
+              "To change that, run the setup in each.", [lists:join(", ", Nested)]).
 
 project_problems([], _, _) ->
     [];

@@ -19,6 +19,8 @@ TEST_COMMANDS = """
 command(["projects"], _, _) -> [print("~ts ~ts", [F, S]) || #{file := F, selector := S} <- projects()];
 command(["edit" | Names], Dir, Options) ->
     offer_selectors(projects(), [], Dir, #{key => nil, organizations => [utf8(N) || N <- Names]}, Options);
+command(["added"], _, _) -> print("~ts", [describe_undo()]);
+command(["nested"], Dir, _) -> describe_nested_projects(projects(), Dir);
 command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
 """
 EDIT = "escript ~/script edit acme --yes"
@@ -127,7 +129,8 @@ EDITS = {
     "comments": (
         "mix.exs",
         module(f"{COMMENTED}def project do\n[\n# Zoë\napp: :shop]\nend"),
-        f"{COMMENTED}def project do\n[\naliases: [{ALIAS}],\nhex: [{PIN}],\n# Zoë",
+        f"{COMMENTED}def project do\n[\n# Makes editors fetch from the hub.\naliases: [{ALIAS}],\n"
+        f"# Prevents publishing to hex.pm.\nhex: [{PIN}],\n# Zoë",
     ),
     "aliases in a function": (
         "mix.exs",
@@ -157,6 +160,17 @@ EDITS = {
             ":shop", ":shop, package: @package"
         ),
         '@package [organization: "acme"]',
+    ),
+    "map": ("mix.exs", project(", package: %{links: %{}}"), '%{organization: "acme", links'),
+    "import": (
+        "config/config.exs",
+        'import Config\n\n# Must be last.\nif false do\n  import_config "a.exs"\nend\n',
+        "true)\n\n# Must be last.\nif false",
+    ),
+    "import in an unindented block": (
+        "config/config.exs",
+        'import Config\nif false do\nimport_config "a.exs"\nend\n',
+        "end\n\n# Select",
     ),
     "own organization": (
         "mix.exs",
@@ -191,7 +205,7 @@ def test_the_script_edits_supported_project_files_automatically(machine, case):
 
 
 def test_a_library_that_cannot_be_edited_is_reported_as_public(machine):
-    write(machine, {"mix.exs": project(", package: %{links: %{}}")})
+    write(machine, {"mix.exs": project(", package: Map.new(links: %{})")})
     printed = machine.run(EDIT)
     assert "publishes the package publicly" in printed
     assert "was not changed" not in printed
@@ -277,3 +291,30 @@ def test_a_released_selector_is_upgraded_in_place(machine, release, url, width):
 
     assert read(machine, "config/config.exs") == read(machine, "config/new.exs")
     assert read(machine, "mix.exs").count("api_url") == 1
+
+
+PHOENIX = 'import Config\n\n# Must remain at the bottom.\nimport_config "#{config_env()}.exs"\n'
+
+
+@pytest.mark.parametrize("files", [{}, {"config/config.exs": PHOENIX, "config/dev.exs": "[]\n"}])
+def test_removing_the_listed_lines_restores_a_project(machine, files):
+    machine.run("mix new .")
+    write(machine, files | {"rebar.config": f"{{hex, [{REPOS}]}}."})
+    machine.run(f"cp -r . ~/before && {EDIT}")
+    assert not files or read(machine, "config/config.exs").endswith(PHOENIX[13:])
+    listing = re.compile(r"^  (\S+?):(\d*)", re.M)
+
+    listed = listing.findall(machine.run("escript ~/script added"))
+    moved = machine.try_run(f"sed -i s/hexhub.platform/new/g ~/script && {EDIT}")
+
+    assert (moved.code, listing.findall(moved.text)) == (1, listed)
+    for file, line in reversed(listed):
+        machine.run(f"sed -i {line}d {file}" if line else f"rm {file}")
+    machine.run("diff -rNB ~/before .")
+
+
+def test_nested_projects_without_a_selector_are_named(machine):
+    folders = (".", "nx", "libs/exla", "deps/jason", "apps/a", "ready")
+    write(machine, {f"{each}/mix.exs": project() for each in folders})
+    write(machine, {"ready/config/config.exs": setup_script.render_file("selector.exs", URL)})
+    assert "directories: libs/exla, nx\n" in machine.run("escript ~/script nested")
