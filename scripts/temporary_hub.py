@@ -1,4 +1,4 @@
-"""A standalone mirror in a temporary directory, for check_upstream.py."""
+"""A node in a temporary directory, for check_upstream.py and demo.py."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
+
+T = TypeVar("T")
 
 START_TIMEOUT_S = 120
 POLL_S = 0.1
@@ -42,14 +44,22 @@ class TemporaryHub:
         """The base URL for clients."""
         return f"http://127.0.0.1:{self.port}"
 
-    def download(self, path: str) -> bytes | None:
+    def download(self, path: str, key: str | None = None) -> bytes | None:
         """Return a file, or None if the hub does not serve it."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         with closing(connection), suppress(OSError, http.client.HTTPException):
-            connection.request("GET", path)
+            connection.request("GET", path, headers={"Authorization": key} if key else {})
             response = connection.getresponse()
             return response.read() if response.status == 200 else None
         return None
+
+    def wait_until_ready(self, process: subprocess.Popen[bytes]) -> None:
+        """Wait until the node accepts writes. Raises StepFailed."""
+        is_decided = wait_for(
+            lambda: process.poll() is not None or self.download("/health/ready"), START_TIMEOUT_S
+        )
+        if not is_decided or process.poll() is not None:
+            raise StepFailed(f"the hub did not start:\n{self.log.read_text('utf-8')}")
 
     def command(self, *arguments: str) -> str:
         """Run `hexhub` as the operator, and return its output. Raises StepFailed."""
@@ -66,7 +76,7 @@ class TemporaryHub:
         # Request lines are buffered, so wait for a later one.
         marker = f"/log-marker-{os.urandom(8).hex()}"
         self.download(marker)
-        if not _wait(lambda: marker in self.log.read_text("utf-8"), 30):
+        if not wait_for(lambda: marker in self.log.read_text("utf-8"), 30):
             raise StepFailed("the hub no longer logs requests")
         lines = self.log.read_text("utf-8").split("\n")[:-1]
         return [json.loads(each) for each in lines if each[:1] == "{" and "log-marker" not in each]
@@ -75,18 +85,22 @@ class TemporaryHub:
 def build_environment(folder: Path, settings: Mapping[str, str]) -> dict[str, str]:
     """Return the node's variables, with two free ports."""
     with reserve_port() as port, reserve_port() as cluster_port:
-        return {
-            **{name: os.environ[name] for name in INHERITED if os.environ.get(name)},
-            "HOME": str(folder),
-            "HEXHUB_CONFIG": str(folder / "hexhub.toml"),
-            "HEXHUB_DATA_DIR": str(folder / "data"),
-            "HEXHUB_URL": f"http://127.0.0.1:{port}",
-            "HEXHUB_PORT": str(port),
-            "HEXHUB_CLUSTER_PORT": str(cluster_port),
-            "HEXHUB_LOG_FORMAT": "json",
-            "HEXHUB_README_PICTURES": "false",
-            **settings,
-        }
+        inherited = {name: os.environ[name] for name in INHERITED if os.environ.get(name)}
+        return {**inherited, **isolated_settings(folder, port, cluster_port), **settings}
+
+
+def isolated_settings(folder: Path, port: int, cluster_port: int) -> dict[str, str]:
+    """Return the variables that confine a node to a directory and two loopback ports."""
+    return {
+        "HOME": str(folder),
+        "HEXHUB_CONFIG": str(folder / "hexhub.toml"),
+        "HEXHUB_DATA_DIR": str(folder / "data"),
+        "HEXHUB_URL": f"http://127.0.0.1:{port}",
+        "HEXHUB_PORT": str(port),
+        "HEXHUB_CLUSTER_PORT": str(cluster_port),
+        "HEXHUB_LOG_FORMAT": "json",
+        "HEXHUB_README_PICTURES": "false",
+    }
 
 
 @contextmanager
@@ -97,9 +111,7 @@ def start_hub(folder: Path, settings: Mapping[str, str]) -> Iterator[TemporaryHu
     environment = build_environment(folder, settings)
     hub = TemporaryHub(int(environment["HEXHUB_PORT"]), folder / "hexhub.log", environment)
     with start_process([sys.executable, "-m", "hexhub", "serve"], environment, hub.log) as node:
-        _wait(lambda: node.poll() is not None or hub.download("/health/ready"), START_TIMEOUT_S)
-        if node.poll() is not None or not hub.download("/health/ready"):
-            raise StepFailed(f"the hub did not start:\n{hub.log.read_text('utf-8')}")
+        hub.wait_until_ready(node)
         yield hub
 
 
@@ -123,8 +135,14 @@ def start_process(
         try:
             yield process
         finally:
-            if process.poll() is None:
-                os.killpg(process.pid, signal.SIGKILL)
+            kill_group(process)
+
+
+def kill_group(process: subprocess.Popen[bytes]) -> None:
+    """Kill a process of `start_process` with its children, unless it has exited."""
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
 
 
 @contextmanager
@@ -135,10 +153,9 @@ def reserve_port() -> Iterator[int]:
         yield reserved.getsockname()[1]
 
 
-def _wait(condition: Callable[[], object], timeout_s: float) -> bool:
+def wait_for(find: Callable[[], T], timeout_s: float) -> T:
+    """Return the first truthy result, or else the last one."""
     deadline = time.monotonic() + timeout_s
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
+    while not (found := find()) and time.monotonic() < deadline:
         time.sleep(POLL_S)
-    return True
+    return found
