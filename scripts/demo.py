@@ -142,7 +142,7 @@ def main(arguments: Sequence[str]) -> int:
             upstream, *members = create_nodes(Path(root), cleanup, password)
             began = time.monotonic()
             for result in run_steps(upstream, members):
-                print(f"ok {time.monotonic() - began:4.1f} s  {result}", flush=True)
+                print(f"ok {time.monotonic() - began:5.2f} s  {result}", flush=True)
                 began = time.monotonic()
             code = 0
             if not options.exit:

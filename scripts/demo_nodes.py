@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import subprocess
-import sys
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -33,7 +32,7 @@ class Node:
 
     def start(self) -> None:
         """Start the process without waiting."""
-        command = [sys.executable, "-m", "hexhub", "serve"]
+        command = [*temporary_hub.HEXHUB, "serve"]
         self._process = self._cleanup.enter_context(
             temporary_hub.start_process(command, self.settings, self.hub.log)
         )

@@ -18,10 +18,12 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
+HEXHUB = (sys.executable, "-P", "-m", "hexhub")
+"""Without -P, a directory called hexhub in the working directory would hide the package."""
 START_TIMEOUT_S = 120
 POLL_S = 0.1
 INHERITED = (
-    *("PATH", "HEXHUB_UPSTREAM_VERIFY", "HEXHUB_UPSTREAM_CA_FILE", "SSL_CERT_FILE", "SSL_CERT_DIR"),
+    *("HEXHUB_UPSTREAM_VERIFY", "HEXHUB_UPSTREAM_CA_FILE", "SSL_CERT_FILE", "SSL_CERT_DIR"),
     *("HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"),
 )
 """Any other variable could select the data, storage or cluster of a real hub."""
@@ -63,7 +65,7 @@ class TemporaryHub:
 
     def command(self, *arguments: str) -> str:
         """Run `hexhub` as the operator, and return its output. Raises StepFailed."""
-        command = [sys.executable, "-m", "hexhub", *arguments]
+        command = [*HEXHUB, *arguments]
         done = subprocess.run(
             command, env=self.environment, input="", capture_output=True, text=True, check=False
         )
@@ -92,6 +94,7 @@ def build_environment(folder: Path, settings: Mapping[str, str]) -> dict[str, st
 def isolated_settings(folder: Path, port: int, cluster_port: int) -> dict[str, str]:
     """Return the variables that confine a node to a directory and two loopback ports."""
     return {
+        **{name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH") if name in os.environ},
         "HOME": str(folder),
         "HEXHUB_CONFIG": str(folder / "hexhub.toml"),
         "HEXHUB_DATA_DIR": str(folder / "data"),
@@ -110,7 +113,7 @@ def start_hub(folder: Path, settings: Mapping[str, str]) -> Iterator[TemporaryHu
     (folder / "hexhub.toml").touch()  # replaces the checkout's own settings file
     environment = build_environment(folder, settings)
     hub = TemporaryHub(int(environment["HEXHUB_PORT"]), folder / "hexhub.log", environment)
-    with start_process([sys.executable, "-m", "hexhub", "serve"], environment, hub.log) as node:
+    with start_process([*HEXHUB, "serve"], environment, hub.log) as node:
         hub.wait_until_ready(node)
         yield hub
 

@@ -22,7 +22,21 @@ MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "i
 """Suggestions for commands that other tools have, which a spelling match would not find."""
 
 
+COMMON_EXAMPLES = (
+    ("hexhub serve", "Run a node."),
+    ("hexhub doctor", "Find problems."),
+    ("hexhub org create acme --admin mara", "Add a private repository."),
+    ("hexhub key create ci --org acme --preset fetch", "Create a key for CI."),
+    ("hexhub package show acme/core", "Inspect a package."),
+)
+
+
 class _Hexhub(CommandGroup):
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Examples"):
+            formatter.write_dl(COMMON_EXAMPLES, col_max=50)
+        super().format_options(ctx, formatter)
+
     def sections(self) -> Mapping[str, Mapping[str, str]]:
         return SECTIONS
 

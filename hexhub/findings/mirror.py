@@ -25,7 +25,7 @@ def check_upstreams(rows: list[dict[str, Any]]) -> Iterator[Finding]:
         else:
             option = "--key-file FILE" if outcome["field"] == "key" else "--help"
             message = f"{outcome['message']}; only cached files are served"
-            yield Finding(about, "bad", message, f"hexhub upstream set {name} {option}")
+            yield Finding(about, "bad", message, f"hexhub vendor set {name} {option}")
 
 
 def check_trust(reports: list[dict[str, Any]]) -> Iterator[Finding]:

@@ -72,7 +72,7 @@ def render_email(template: str, values: Mapping[str, str], url: str) -> Rendered
     subject, _, body = rendered.strip().partition("\n")
     text = f"{body.strip()}\n\n-- \nHexHub at {url}\n"
     if template in mail_queue.OPTIONAL:
-        text += f"Manage email notifications:\n{url}/dashboard/mails\n"
+        text += f"Manage email notifications:\n{url}/dashboard/notifications\n"
     return RenderedEmail(SUBJECT_PREFIX + subject.strip(), text, _html(text, subject, url))
 
 

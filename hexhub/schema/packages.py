@@ -92,6 +92,8 @@ class Release(Record, kw_only=True):
     requirements: tuple[Requirement, ...] = ()
     retirement: Retirement | None = None
     docs_checksum: bytes | None = None
+    docs_size: int | None = None
+    """The size of the docs archive; None without one, or if it was uploaded before 0.9.0."""
     publisher: str | None = None
     provenance: Provenance | None = None
     """None for imported releases, and for those that predate provenance."""

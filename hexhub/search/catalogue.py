@@ -260,8 +260,33 @@ class PackageCatalog:
 
     def totals(self, repositories: Iterable[str]) -> tuple[int, int, int]:
         """The number of packages, releases and downloads in these repositories."""
-        each = [self._totals.get(repository, (0, 0, 0)) for repository in set(repositories)]
+        wanted = set(repositories)
+        each = [self._totals.get(repository, (0, 0, 0)) for repository in wanted]
+        each += [(0, 0, count) for key, count in self._count_today().items() if key[0] in wanted]
         return sum(one[0] for one in each), sum(one[1] for one in each), sum(one[2] for one in each)
+
+    def with_today(self, found: Sequence[PackageSummary], sort: str) -> Sequence[PackageSummary]:
+        """Add today's downloads to a result of `find`, for a page. Hex's API omits them."""
+        if not (counts := self._count_today()):
+            return found
+        added = [
+            msgspec.structs.replace(
+                each,
+                recent_downloads=each.recent_downloads + count,
+                total_downloads=each.total_downloads + count,
+            )
+            if (count := counts.get((each.repository, each.name)))
+            else each
+            for each in found
+        ]
+        if sort.endswith("downloads"):
+            added.sort(key=attrgetter(sort), reverse=True)
+        return added
+
+    def _count_today(self) -> dict[tuple[str, ...], int]:
+        with self._store.view() as view:
+            counts = self.downloads.of_today(view, self._day) if self._day else {}
+        return {key: sum(versions.values()) for key, versions in counts.items()}
 
 
 def _summarize(package: Package, found: ReleaseList, counted: dict[str, int]) -> PackageSummary:

@@ -53,7 +53,7 @@ aliases: [
   "hex.publish": [
     fn _ ->
       if System.get_env("HEX_API_URL", "https://hex.pm") =~ "//hex.pm" do
-        Mix.raise("Publish with the command on {target.url}/setup")
+        Mix.raise("Publish with the command on {target.url}/setup/plain")
       end
     end,
     "hex.publish"

@@ -101,7 +101,7 @@ async def change_profile(site: Site) -> None:
     browser, other = await site.sign_in(BUSY), "builds@example.org"
     await site.form("/dashboard/profile", {"full_name": "Build server"}, by=browser)
     template = next(iter(mail_queue.OPTIONAL))
-    await site.form("/dashboard/mails", {f"mail:{template}": "on"}, by=browser)
+    await site.form("/dashboard/notifications", {f"mail:{template}": "on"}, by=browser)
     token = mail_queue.unsubscribe_token(site.node.hub.keys.hashing_key, BUSY, template)
     await site.form(f"/mails/off?to={BUSY}&mail={template}&key={token}", by=browser)
     await site.form("/theme", {"theme": "dark"}, by=browser, writes=False)
@@ -240,10 +240,10 @@ async def provision(site: Site) -> None:
 async def map_groups(site: Site) -> None:
     mapping = {"group": aged.CONTRACTORS, "right": f"{LARGE_ORG}:read"}
     members = site.count(s.Membership, LARGE_ORG)
-    await site.form("/admin/identity/groups/remove", mapping)
+    await site.form("/admin/sso/groups/remove", mapping)
     assert site.count(s.Membership, LARGE_ORG) == members - site.size.contractors
     fields = {"group": aged.CONTRACTORS, "organization": LARGE_ORG, "role": "read"}
-    await site.form("/admin/identity/groups", fields)
+    await site.form("/admin/sso/groups", fields)
     assert site.count(s.Membership, LARGE_ORG) == members
     await site.command("sso", "remove", aged.CONTRACTORS)
     assert site.count(s.Membership, LARGE_ORG) == members - site.size.contractors

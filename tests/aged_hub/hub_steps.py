@@ -76,8 +76,8 @@ async def change_small_settings(site: Site) -> None:
     notice = {"text": "Maintenance on Sunday", "level": "warn"}
     await site.operator("PUT", "/notice", notice)
     await site.operator("DELETE", "/notice")
-    await site.form("/admin/notice", notice)
-    await site.form("/admin/notice/clear")
+    await site.form("/admin/announcement", notice)
+    await site.form("/admin/announcement/clear")
     await site.operator("POST", "/networks", {"network": "192.0.2.0/24", "rule": "blocked"})
     await site.operator("POST", "/networks/forget", {"network": "192.0.2.0/24"})
     await site.api("POST", "/short_url", {"url": f"{site.node.hub.url}/packages"})
@@ -96,7 +96,7 @@ async def retry_email(site: Site) -> None:
     finally:
         mailbox.refuse = None
     row = next(row for row in site.rows(s.Mail) if row.error and row.to == address)
-    await site.form("/admin/mails/again", {"moment": row.moment, "to": row.to, "n": row.n})
+    await site.form("/admin/outgoing-email/again", {"moment": row.moment, "to": row.to, "n": row.n})
 
 
 async def stop_jobs(site: Site) -> None:
@@ -148,11 +148,11 @@ async def change_mirror(site: Site) -> None:
     at = f"{site.node.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     await site.operator("POST", f"/mirror/bring?path={tarball}&at={at}", data, writes=False)
     await wait_for_rows(1)
-    await site.form(f"/admin/kept/{MIRRORED}/forget", {"version": "1.4.0"})
+    await site.form(f"/admin/cached-packages/{MIRRORED}/forget", {"version": "1.4.0"})
     await wait_for_rows(0)
     await fetch()
     for action in ("refresh", "evict"):
-        await site.form(f"/admin/kept/{action}", {"all": "on"})
+        await site.form(f"/admin/cached-packages/{action}", {"all": "on"})
         await site.finish_jobs()
     await wait_for_rows(0)
     removal = {"name": MIRRORED, "version": "1.3.0", "at": at}

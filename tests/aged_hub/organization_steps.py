@@ -77,8 +77,8 @@ async def change_webhooks(site: Site) -> None:
     await site.operator("DELETE", f"/hooks/{await with_backlog(LARGE_ORG)}")
     await site.form(f"{ORG}/hooks", new)
     await site.form(f"{ORG}/hooks/{await with_backlog(LARGE_ORG)}", {"act": "remove"})
-    await site.form("/admin/hooks", new)
-    await site.form(f"/admin/hooks/{await with_backlog('')}", {"act": "remove"})
+    await site.form("/admin/webhooks", new)
+    await site.form(f"/admin/webhooks/{await with_backlog('')}", {"act": "remove"})
     await site.operator("POST", f"/hooks?org={LARGE_ORG}", new | {"events": ["package.*"]})
 
 

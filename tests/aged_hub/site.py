@@ -156,7 +156,7 @@ class Site:
 
     async def csrf(self, browser: Browser) -> str:
         if (token := self._tokens.get(tuple(browser.cookies.items()))) is None:
-            found = CSRF.search((await browser.open("/dashboard/mails")).text)
+            found = CSRF.search((await browser.open("/dashboard/notifications")).text)
             assert found is not None
             token = self._tokens[tuple(browser.cookies.items())] = found[1]
         return token

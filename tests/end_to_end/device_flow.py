@@ -29,8 +29,7 @@ class Account:
     def let_in(self, address: str) -> None:
         """Open the address that a client shows, and agree to everything."""
         page = self.browser.get(address)
-        response = self.browser.submit(page, "/oauth/device")
-        done = self.browser.submit(response, "/oauth/device/authorize", decision="approve")
+        done = self.browser.submit(page, "/oauth/device/authorize", decision="approve")
         assert b"Device authorized" in done.body, done.body
 
 

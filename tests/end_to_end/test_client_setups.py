@@ -43,7 +43,7 @@ pytestmark = pytest.mark.subject("setup")
 
 LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
-TESTED_ELSEWHERE = "Plain setup|One private repository|Transparent mirror|Renovate"
+TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate"
 """By test_plain_setup.py and test_developer_guide.py, or only for the public repository."""
 
 
@@ -196,7 +196,7 @@ class Lab:
             stderr=subprocess.STDOUT,
             text=True,
         ) as process:
-            consent = self.browser.submit(self.browser.get(shown_address(process)), "/oauth/device")
+            consent = self.browser.get(shown_address(process))
             self.browser.submit(consent, "/oauth/device/authorize", decision="approve")
             printed, _ = process.communicate(timeout=COMMAND_S)
         assert process.returncode == 0, printed

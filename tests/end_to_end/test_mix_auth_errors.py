@@ -42,7 +42,7 @@ def test_a_rejected_token_is_renewed_until_its_session_is_revoked(node, mix, pro
     browser = Person(node)
     browser.sign_in("mara", PASSWORD)
     with mix.start(project, "hex.user", "auth") as process:
-        consent = browser.submit(browser.get(shown_address(process)), "/oauth/device")
+        consent = browser.get(shown_address(process))
         browser.submit(consent, "/oauth/device/authorize", decision="approve")
         process.communicate(timeout=120)
     config = mix.hex_home / "hex.config"

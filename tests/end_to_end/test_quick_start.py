@@ -30,7 +30,7 @@ from tests.support.wheel import build_wheel
 pytestmark = [pytest.mark.mix, pytest.mark.subject("setup")]
 
 README = (ROOT / "README.md").read_text()
-START, MIRROR, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
+START, TRIAL, UNDO, MIRROR, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
 (PRIVATE,) = blocks("operations/install.md", "Publish a first package from a script")
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
@@ -70,6 +70,22 @@ def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> No
         assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
         machine.run("./scripts/cluster.sh stop")
+
+
+@pytest.mark.parametrize("shell", ["bash --norc", "zsh -f"], ids=["bash", "zsh"])
+def test_the_trial_uses_a_private_package_and_removes_its_profile(tmp_path, shell):
+    machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
+    form = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
+    try:
+        (link,) = re.findall(r"http\S+/first-run\S+", machine.run(START.splitlines()[0]))
+        machine.run(f"curl -fsS -d '{form}' '{link}'")
+        trial = TRIAL.replace("acme --yes", "acme --yes --no-install")
+        output = paste(machine, shell, f"{trial}{UNDO}ls scripts/cluster.sh")
+    finally:
+        machine.run("./scripts/cluster.sh stop")
+    assert "Hello, world" in output
+    assert "config/config.exs: the whole file" in output
+    assert list(machine.home.glob(".hexhub/*")) == []
 
 
 def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:

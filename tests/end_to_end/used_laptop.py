@@ -83,7 +83,7 @@ class World:
         self.network = stack.enter_context(network.serve())
         self.browser = Person(self.hubs[HUB])
         self.browser.sign_in("mara", PASSWORD)
-        self.page = self.browser.get("/setup").body.decode()
+        self.page = self.read_setup_pages()
 
     @cached_property
     def prepared_laptop(self):
@@ -101,7 +101,7 @@ class World:
             node.environment = original | settings
             node.stop()
             node.restart()
-            self.page = self.browser.get("/setup").body.decode()
+            self.page = self.read_setup_pages()
             yield
         finally:
             node.environment, self.page = original, page
@@ -129,6 +129,9 @@ class World:
 
     def accepts(self, key):
         return self.hubs[HUB].request("GET", "/repos/acme/names", key=key).status == 200
+
+    def read_setup_pages(self):
+        return "".join(self.browser.get(path).body.decode() for path in ("/setup", "/setup/plain"))
 
     def block(self, label, host=HUB):
         text = setup_page.without_installation(setup_page.block(self.page, label))
@@ -281,7 +284,7 @@ class Laptop(Machine):
             url = next(
                 word for line in process.stdout for word in line.split() if "user_code=" in word
             )
-            consent = browser.submit(browser.get(url), "/oauth/device")
+            consent = browser.get(url)
             browser.submit(consent, "/oauth/device/authorize", decision=decision)
             printed, _ = process.communicate(timeout=COMMAND_S)
         return process.returncode, printed

@@ -126,19 +126,24 @@ def _seconds(text: str) -> int:
 @as_json
 @click.pass_obj
 def key_list(options: Options, user_name: str | None, org: str | None, as_json: bool) -> None:
-    """List the active API keys of a user or organization."""
-    value = options.request("GET", "/keys", query=_owner(user_name, org))
+    """List the active API keys of a user, an organization, or the whole hub."""
+    is_all = user_name is None and org is None
+    value = options.request(
+        "GET", "/keys", query={"all": "true"} if is_all else _owner(user_name, org)
+    )
     rows = [
         (
             row["name"],
             " ".join(row["permissions"]),
             row["revoke_at"] or "never",
             row["used_at"] or "never",
-            row.get("identity", ""),
+            identity if key_identity(identity := row.get("identity", "")) else "",
+            *[row["owner"]] * is_all,
         )
         for row in value
     ]
-    show(value, as_json, format_table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED", "ID")))
+    titles = ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED", "ID", *["OWNER"] * is_all)
+    show(value, as_json, format_table(rows, titles))
 
 
 @key.command("grant")

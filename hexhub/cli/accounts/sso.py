@@ -41,7 +41,7 @@ def _right(right: str | None, admin: bool) -> str | None:
 def map_group(options: Options, group: str, right: str | None, admin: bool, as_json: bool) -> None:
     """Map an identity provider group to a role.
 
-    GROUP must match the name that the provider sends. A test sign-in at /admin/identity shows it.
+    GROUP must match the name that the provider sends. A test sign-in at /admin/sso shows it.
     """
     wanted = _right(right, admin)
     if wanted is None:

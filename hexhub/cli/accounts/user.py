@@ -72,7 +72,7 @@ def user_list(options: Options, without_2fa: bool, as_json: bool) -> None:
             row["username"],
             row["email"] or "",
             "admin" if row["admin"] else "",
-            "disabled" if row["disabled"] else "",
+            "suspended" if row.get("suspended_by") else "disabled" if row["disabled"] else "active",
         )
         for row in value
     ]

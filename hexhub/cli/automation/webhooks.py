@@ -45,7 +45,7 @@ def _organization_query(org: str) -> dict[str, str]:
     return {"org": org} if org else {}
 
 
-@click.group("hook", cls=CommandGroup)
+@click.group("webhook", cls=CommandGroup)
 def hook() -> None:
     """Manage webhooks."""
 
@@ -82,7 +82,7 @@ def add(
         click.echo(json.dumps(value, indent=2))
         return
     click.echo(value["secret"])
-    line = f"hexhub hook test {value['id']}" + (f" --org {org}" if org else "")
+    line = f"hexhub webhook test {value['id']}" + (f" --org {org}" if org else "")
     click.echo(f"Created webhook {value['id']}. To test it, run: {with_hub(line)}", err=True)
 
 
@@ -131,7 +131,7 @@ def test(options: Options, id: str, org: str, as_json: bool) -> None:
     if value["state"] != "delivered":
         show(value, as_json, "")
         raise Failed(
-            outcome if value["attempts"] else "the event is still queued; see `hexhub hook log`"
+            outcome if value["attempts"] else "the event is still queued; see `hexhub webhook log`"
         )
     show(value, as_json, f"{outcome} in {value['duration_ms']} ms")
 

@@ -16,8 +16,10 @@ ALIASES = {
     "organization": "org",
     "rule": "rules",
     "unreserve": "release",
-    "webhook": "hook",
-    "webhooks": "hook",
+    "hook": "webhook",
+    "webhooks": "webhook",
+    "notice": "announcement",
+    "upstream": "vendor",
 }
 """Alternative spellings. An alias applies only where no command has that name."""
 

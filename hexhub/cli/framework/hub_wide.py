@@ -17,7 +17,7 @@ _SUBCOMMANDS = {
     "audit": "export",
     "client": "create list remove",
     "cluster": "restart-plan status",
-    "hook": "add list log remove resend secret switch test",
+    "webhook": "add list log remove resend secret switch test",
     "import": "hub phoenix static",
     "issuer": "add list logins map remove unmap",
     "job": "attach list stop",
@@ -25,12 +25,12 @@ _SUBCOMMANDS = {
     "mirror": "add evict export import list show",
     "mirror source": "add evict list remove",
     "network": "block forget list unlimit",
-    "notice": "clear set show",
+    "announcement": "clear set show",
     "org": "create delete list publishing",
     "org invitation": "list send withdraw",
     "org member": "add list remove role",
     "package": "add-owner allow allowed approve clashes disallow export list move publishing "
-    "reject release remove remove-owner reserve reserved scan staged",
+    "reject release remove remove-owner reserve reserved scan show staged",
     "policy": "delete list put",
     "publisher": "add list only remove",
     "quota": "list remove set",
@@ -39,7 +39,7 @@ _SUBCOMMANDS = {
     "rules license": "allow deny",
     "signing-key": "instructions list rotate",
     "sso": "list map move prune remove scim-token",
-    "upstream": "add list public-key remove set",
+    "vendor": "add list public-key remove set",
     "user": "access admin create delete disable enable list password resume sign-out suspend "
     "two-factor-off unlink verify-email",
 }

@@ -1,4 +1,4 @@
-"""Commands for the notice that Hex clients display."""
+"""Commands for the announcement that Hex clients display."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Options, as_json, show
 
 
-@click.group("notice", cls=CommandGroup)
+@click.group("announcement", cls=CommandGroup)
 def notice() -> None:
-    """Manage the notice that Hex clients display."""
+    """Manage the announcement that Hex clients display."""
 
 
 @notice.command("set")
@@ -25,26 +25,26 @@ def notice() -> None:
 @as_json
 @click.pass_obj
 def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
-    """Set the notice that is sent with API responses."""
+    """Set the announcement that is sent with API responses."""
     value = options.request("PUT", "/notice", body={"text": text, "level": level})
-    show(value, as_json, f"Notice set: {value['text']}")
+    show(value, as_json, f"Announcement set: {value['text']}")
 
 
 @notice.command("clear")
 @as_json
 @click.pass_obj
 def clear(options: Options, as_json: bool) -> None:
-    """Remove the notice."""
-    show(options.request("DELETE", "/notice"), as_json, "Notice cleared")
+    """Remove the announcement."""
+    show(options.request("DELETE", "/notice"), as_json, "Announcement cleared")
 
 
 @notice.command("show")
 @as_json
 @click.pass_obj
 def show_notice(options: Options, as_json: bool) -> None:
-    """Show the current notice."""
+    """Show the current announcement."""
     value = options.request("GET", "/notice")
-    show(value, as_json, value["text"] or "no notice is set")
+    show(value, as_json, value["text"] or "no announcement is set")
 
 
 COMMANDS = (notice,)

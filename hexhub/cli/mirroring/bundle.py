@@ -321,7 +321,7 @@ def _import_section(
         if error.aborts_batch:
             raise
         # The export cannot supply the public key, or it would verify itself.
-        return [file_result("*", "failed", f"{error}: add it first with `hexhub upstream add`")]
+        return [file_result("*", "failed", f"{error}: add it first with `hexhub vendor add`")]
     # Retained tarballs are not imported: no signed file has their checksums.
     rows = [row for row in section.files if not row.get("removed_at")]
     results, superseded = [], set[str]()

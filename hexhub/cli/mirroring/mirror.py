@@ -74,7 +74,7 @@ def is_public_disabled(options: Options) -> bool:
 
 @click.group("mirror", cls=CommandGroup)
 def mirror() -> None:
-    """Manage the cache of upstream packages."""
+    """Manage the mirror's cached packages and allowed sources."""
 
 
 @mirror.command("add")

@@ -22,7 +22,7 @@ REMOVE_TIMEOUT_S = 600.0
 KEY_SIZE_MAX = 16 * 1024
 
 
-@click.group("upstream", cls=CommandGroup)
+@click.group("vendor", cls=CommandGroup)
 def upstream() -> None:
     """Mirror vendor repositories and hex.pm organizations."""
 
@@ -149,6 +149,9 @@ def list_upstreams(options: Options, as_json: bool) -> None:
         for row in value
     ]
     show(value, as_json, format_table(rows, ("NAME", "ORGANIZATION", "URL", "KEY", "FINGERPRINT")))
+    if not (rows or as_json):
+        hint = "No vendor repositories. For the public upstream, run `hexhub mirror stats`."
+        click.echo(options.with_hub(hint), err=True)
 
 
 @upstream.command("public-key")

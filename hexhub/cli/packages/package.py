@@ -27,8 +27,8 @@ def package() -> None:
 
 
 def _split(name: str) -> tuple[str, str]:
-    repository, slash, package_name = name.partition("/")
-    if not slash:
+    repository, _, package_name = name.partition("/")
+    if not (repository and package_name):
         raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", ExitCode.USAGE)
     return repository, package_name
 
@@ -154,7 +154,7 @@ def list_packages(options: Options, repository: str | None, as_json: bool) -> No
             f"{row['repository']}/{row['name']}",
             _versions(row["versions"]),
             " ".join(row["owners"]) or row["repository"],
-            str(row["downloads"]),
+            _downloads(row),
         )
         for row in value
     ]
@@ -164,6 +164,31 @@ def list_packages(options: Options, repository: str | None, as_json: bool) -> No
         else "no packages"
     )
     show(value, as_json, text)
+
+
+@package.command("show")
+@click.argument("name", metavar="REPOSITORY/NAME")
+@as_json
+@click.pass_obj
+def show_package(options: Options, name: str, as_json: bool) -> None:
+    """Show a hosted package's visibility, versions, owners and downloads.
+
+    For a cached upstream package, use `hexhub mirror show`.
+    """
+    repository, package_name = map(quote_segment, _split(name))
+    value = options.request("GET", f"/repos/{repository}/packages/{package_name}")
+    rows = [
+        ("Visibility:", "public" if value["repository"] == "hexpm" else "private"),
+        ("Versions:", " ".join(value["versions"])),
+        ("Owners:", " ".join(value["owners"]) or value["repository"]),
+        ("Downloads:", _downloads(value)),
+        ("Updated:", value["updated_at"]),
+    ]
+    show(value, as_json, format_table(rows, ("Package:", f"{value['repository']}/{value['name']}")))
+
+
+def _downloads(row: Mapping[str, int]) -> str:
+    return str(row["downloads"] + row.get("downloads_today", 0))  # absent before 0.9.0
 
 
 def _versions(versions: list[str]) -> str:

@@ -62,7 +62,7 @@ def from_webhook(view: View, row: Hook) -> Grant:
         row.address,
         creator(view, row.made_by, row.created_at),
         row.created_at,
-        f"hexhub hook remove {row.id}{scope}",
+        f"hexhub webhook remove {row.id}{scope}",
     )
 
 

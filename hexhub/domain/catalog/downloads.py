@@ -40,6 +40,12 @@ class Summary:
     before_today: int = 0
     recent: list[int] = field(default_factory=lambda: [0] * RECENT_DAYS)
     """The daily counts from yesterday backward."""
+    today: dict[str, int] = field(default_factory=dict)
+    """Today's counts by version, when the summary was read."""
+
+    def as_of_tomorrow(self, today: int) -> Summary:
+        """Return a summary whose periods end with today's count. Pages use it, and the API does not."""
+        return Summary(self.before_today + today, [today, *self.recent[:-1]])
 
     def by_period(self) -> dict[str, int]:
         """Sum downloads by period, excluding today. Periods without downloads are omitted."""
@@ -148,6 +154,8 @@ def summarize(view: View, *key: str, today: date) -> Summary:
             summary.before_today += row.count
             if age <= RECENT_DAYS:
                 _add_days(summary.recent, age - 1, counts)
+        elif age == 0:
+            summary.today[row.version] = row.count
     return summary
 
 
@@ -170,11 +178,6 @@ def _totals_and_later_days(
             yield row
         else:
             return
-
-
-def of_package(view: View, repository: str, name: str, today: date) -> dict[str, int]:
-    """Return a package's download totals by period."""
-    return summarize(view, repository, name, today=today).by_period()
 
 
 def of_release(view: View, release: Release, today: date) -> int:

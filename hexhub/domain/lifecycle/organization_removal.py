@@ -85,8 +85,8 @@ def remove(
         raise Invalid({"organization": f"is the only {role} of public packages: {listed}"})
     if mirrored := upstreams.of_organization(tx, name):
         problem = (
-            f"has the upstream {mirrored[0].name}: remove it with `hexhub upstream remove`, or "
-            "move it with `hexhub upstream set --org`"
+            f"has the upstream {mirrored[0].name}: remove it with `hexhub vendor remove`, or "
+            "move it with `hexhub vendor set --org`"
         )
         raise Invalid({"organization": problem})
     for owner in tx.find(Owner, "user", name):

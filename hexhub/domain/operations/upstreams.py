@@ -152,7 +152,7 @@ def validate_new(view: View, name: str) -> None:
             "organization instead (hexhub import)"
         )
     elif view.get(NamedUpstream, name) is not None:
-        problem = "is already an upstream: change it with `hexhub upstream set`"
+        problem = "is already an upstream: change it with `hexhub vendor set`"
     elif view.count(NamedUpstream) >= UPSTREAMS_MAX:
         problem = f"exceeds the limit of {UPSTREAMS_MAX} upstreams: remove one first"
     validation.check({"name": problem})

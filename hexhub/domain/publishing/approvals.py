@@ -161,7 +161,7 @@ def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) ->
         repository=release.repository,
         package=release.package,
         version=release.version,
-        release=msgspec.structs.replace(release, docs_checksum=None),
+        release=msgspec.structs.replace(release, docs_checksum=None, docs_size=None),
         meta=meta,
         needed=needed,
         staged_at=now,
@@ -349,11 +349,15 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
     if row.docs_only:
         if earlier is None:
             raise NotFound(f"{row.package} {row.version} is no longer published")
-        return docs.put(tx, origin, earlier, row.release.docs_checksum, now)
+        return docs.put(
+            tx, origin, earlier, row.release.docs_checksum, now, size=row.release.docs_size
+        )
+    documented = earlier if earlier and not row.release.has_docs else row.release
     release = msgspec.structs.replace(
         row.release,
         retirement=earlier.retirement if earlier else None,
-        docs_checksum=row.release.docs_checksum or (earlier.docs_checksum if earlier else None),
+        docs_checksum=documented.docs_checksum,
+        docs_size=documented.docs_size,
         # A replacement must not restart the hour in which a public release can change.
         created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
         updated_at=now,
@@ -425,6 +429,7 @@ def publish_docs(
     version: str,
     checksum: bytes,
     now: datetime,
+    size: int | None = None,
 ) -> Release | StagedRelease:
     """Publish docs, or stage them for approval. A staged version takes precedence."""
     release, row = _for_maintainer(tx, origin, repository, name, version)
@@ -435,7 +440,7 @@ def publish_docs(
         if not needed or release.docs_checksum == checksum:
             if row is not None:
                 _withdraw(tx, origin, row, now)
-            return docs.put(tx, origin, release, checksum, now)
+            return docs.put(tx, origin, release, checksum, now, size=size)
         # An older member would approve this row as a new release, which resets its publication
         # time and makes a public release replaceable again.
         cluster_version.require(tx, "0.2.0", "approval of new docs for a published release")
@@ -446,15 +451,20 @@ def publish_docs(
             row = msgspec.structs.replace(row, docs_only=True)
     if (row.release.docs_checksum, row.docs_provenance) == (checksum, source):
         return row  # A retried upload keeps the approvals.
-    return _stage_docs(tx, origin, row, checksum, now)
+    return _stage_docs(tx, origin, row, checksum, now, size)
 
 
 def _stage_docs(
-    tx: Transaction, origin: Origin, row: StagedRelease, checksum: bytes | None, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    row: StagedRelease,
+    checksum: bytes | None,
+    now: datetime,
+    size: int | None = None,
 ) -> StagedRelease:
     changed = msgspec.structs.replace(
         row,
-        release=msgspec.structs.replace(row.release, docs_checksum=checksum),
+        release=msgspec.structs.replace(row.release, docs_checksum=checksum, docs_size=size),
         docs_uploader=origin.actor.name,
         docs_provenance=provenance.for_actor(origin.actor),
     )

@@ -22,6 +22,8 @@ def put(
     checksum: bytes | None,
     now: datetime,
     details: audit.Params | None = None,
+    *,
+    size: int | None = None,
 ) -> Release:
     """Attach docs that passed `admission.check` to a published release. None deletes its docs.
 
@@ -31,7 +33,9 @@ def put(
     if package is None:
         raise NotFound
     approvals_results.discard(tx, release, docs_only=True)
-    changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
+    changed = msgspec.structs.replace(
+        release, docs_checksum=checksum, docs_size=size, updated_at=now
+    )
     if release.docs_checksum != checksum:
         changed = objects.superseding(changed, release)
         tx.put(changed)

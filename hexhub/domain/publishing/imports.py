@@ -88,6 +88,7 @@ def import_docs(
     checksum: bytes,
     now: datetime,
     origin: Origin = IMPORTER,
+    size: int | None = None,
 ) -> None:
     """Import the docs of a published release. Raises NotFound, Invalid."""
     release = tx.get(Release, repository, name, version)
@@ -97,7 +98,7 @@ def import_docs(
     bypassed = admission.bypassed_by_import(tx, repository, name, admission.NO_SETTINGS)
     # Docs are never scanned for secrets, so an import does not bypass that protection.
     details = {"import": {"bypassed": [each for each in bypassed if each != "secret_scan"]}}
-    docs.put(tx, origin, release, checksum, now, details)
+    docs.put(tx, origin, release, checksum, now, details, size=size)
 
 
 def repair_requirements(

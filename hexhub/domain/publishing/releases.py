@@ -164,6 +164,7 @@ def new_release(
         requirements=candidate.requirements,
         retirement=earlier.retirement if earlier else None,
         docs_checksum=earlier.docs_checksum if earlier else None,
+        docs_size=earlier.docs_size if earlier else None,
         publisher=actor.name,
         provenance=provenance.for_actor(actor),
         created_at=earlier.created_at if earlier else now,

@@ -282,4 +282,4 @@ def params(row: Hook) -> audit.Params:
 
 def page_path(organization: str) -> str:
     """Return the path of the page that lists an organization's or the hub's webhooks."""
-    return f"/orgs/{organization}/hooks" if organization else "/admin/hooks"
+    return f"/orgs/{organization}/webhooks" if organization else "/admin/webhooks"

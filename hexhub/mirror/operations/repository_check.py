@@ -70,7 +70,7 @@ async def run(upstream: Upstream, trust: Trust, packages: Sequence[str]) -> Outc
     except TimeoutError:
         problem = f"no complete response within {TIMEOUT_S:.0f} seconds"
         return Outcome(
-            "unreachable", f"{problem}; on a slow link, `upstream add` needs --skip-test", "url"
+            "unreachable", f"{problem}; on a slow link, `vendor add` needs --skip-test", "url"
         )
 
 

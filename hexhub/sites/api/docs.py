@@ -63,6 +63,7 @@ async def publish(call: Call) -> StreamResponse:
             path["version"],
             spooled.checksum,
             call.now,
+            spooled.size,
         )
     if isinstance(release, StagedRelease):
         return api_approvals.docs_response(call, release)

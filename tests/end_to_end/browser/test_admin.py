@@ -20,7 +20,7 @@ def test_changed_settings_apply_to_all_users_immediately(mara_page: Page, window
     mara_page.click("text=Save settings")
     expect(mara_page.locator(".banner.warn >> nth=0")).to_contain_text("Paused")
     expect(mara_page.locator("input[name=wait]")).to_have_value("1500")
-    mara_page.goto("/admin/notice")
+    mara_page.goto("/admin/announcement")
     mara_page.fill("input[name=text]", "Down on Sunday")
     mara_page.click("button:text-is('Publish announcement')")
     stranger = window()

@@ -99,8 +99,6 @@ def page(node: RunningNode, chromium: Browser, secrets: dict[str, str]) -> Itera
 def test_a_device_is_authorized_with_two_clicks(node: RunningNode, page: Page) -> None:
     authorization = _post(node, "device_authorization", client_id=MIX, scope="api repositories")
     page.goto(authorization["verification_uri_complete"])
-    page.click("main form button")
-    page.wait_for_url("**/oauth/device/authorize**")
     page.click("button[value=approve]")
     assert page.locator("h1").inner_text() == "Device authorized"
 

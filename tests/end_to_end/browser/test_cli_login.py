@@ -35,7 +35,6 @@ def enroll_and_approve(page, link):
     page.goto(link)
     page.click("a:has-text('Sign in with')")
     page.wait_for_url("**/oauth/device?**")
-    page.click("main form button")
     expect(page.locator("input[name='scope:admin']")).to_be_disabled()
     page.click("button:has-text('Set up')")
     secret = page.locator("li code").first.inner_text().replace(" ", "")

@@ -64,13 +64,13 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) ->
     publisher = {"issuer": "ci", "sources": "acme/other", "package": "planned"}
     hook = {"url": site.receiver_url}
     by_route = {
-        "/admin/identity/groups": {"group": "developers"},
-        "/admin/kept/evict": {"all": "on"},
-        "/admin/kept/refresh": {"all": "on"},
-        "/admin/hooks": hook,
+        "/admin/sso/groups": {"group": "developers"},
+        "/admin/cached-packages/evict": {"all": "on"},
+        "/admin/cached-packages/refresh": {"all": "on"},
+        "/admin/webhooks": hook,
         "/admin/names/allow": {"name": "planned"},
         "/admin/names/reserve": {"pattern": "internal_*"},
-        "/admin/notice": {"text": "Maintenance on Monday"},
+        "/admin/announcement": {"text": "Maintenance on Monday"},
         "/admin/organizations/{name}/members": {"who": "outsider"},
         "/admin/packages/{repository}/{name}/owner": {"who": "colleague"},
         "/admin/packages/{repository}/{name}/remove": {"confirm": page.url.rpartition("/")[2]},
@@ -85,7 +85,7 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) ->
         "/manage/{repository}/{name}/owner": {"who": "colleague"},
         "/manage/{repository}/{name}/publisher": publisher,
         "/manage/{repository}/{name}/retire": {"reason": "deprecated", "message": "Use 2.0"},
-        "/orgs/{name}/hooks": hook,
+        "/orgs/{name}/webhooks": hook,
         "/orgs/{name}/invitations": {"email": "newcomer@example.org"},
         "/orgs/{name}/keys": {"key": "ci"},
         "/orgs/{name}/members": {"who": "outsider"},

@@ -8,7 +8,7 @@ import pytest
 @pytest.mark.parametrize("width", [320, 390])
 def test_package_tabs_are_a_menu_on_mobile(mara_page, width):
     mara_page.goto("/packages/lantern")
-    links = mara_page.locator(".package-tabs a:visible")
+    links = mara_page.locator(":is(.tabs, .tab-menu) a:visible")
     menu = mara_page.locator(".tab-menu summary")
     assert (links.count(), menu.is_visible()) == (9, False)
     mara_page.set_viewport_size({"width": width, "height": 800})
@@ -24,11 +24,11 @@ def test_package_tabs_are_a_menu_on_mobile(mara_page, width):
 
 
 @pytest.mark.parametrize("width", [320, 375])
-def test_organization_tabs_form_three_aligned_rows_on_mobile(mara_page, width):
+def test_organization_tabs_are_the_same_menu_on_mobile(mara_page, width):
     mara_page.set_viewport_size({"width": width, "height": 800})
     mara_page.goto("/orgs/acme")
-    boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
-    assert [len({box[axis] for box in boxes}) for axis in "xy"] == [3, 3]
+    mara_page.click(".tab-menu summary >> text=Packages")
+    assert mara_page.locator(":is(.tabs, .tab-menu) a:visible").count() == 9
     assert mara_page.evaluate("document.documentElement.scrollWidth") == width
 
 

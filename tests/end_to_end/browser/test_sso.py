@@ -122,7 +122,6 @@ def test_an_sso_user_authorizes_an_oauth_client(three: Members, page: Page) -> N
     page.goto(authorization["verification_uri_complete"])
     _sign_in_there(page, "olga")
     page.wait_for_url(lambda address: address.startswith(f"{first.url}/oauth/device"))
-    page.click("main form button")
     page.click("button[value=approve]")
     expect(page.locator("h1")).to_have_text("Device authorized")
     code = authorization["device_code"]

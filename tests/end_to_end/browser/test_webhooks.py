@@ -67,7 +67,7 @@ def test_a_chat_webhook_is_created_from_the_page(
 ) -> None:
     address, output = chat_room
     page.goto("/orgs/acme")
-    page.click("nav.tabs >> text=Webhooks")
+    page.click(".tabs >> text=Webhooks")
     page.fill("input[name=url]", address)
     page.select_option("select[name=format]", "slack")
     page.click("main form button:text-is('Add webhook')")

@@ -56,6 +56,8 @@ async def test_packages_are_listed_with_versions_owners_and_downloads(node: Node
         "acme",
         "0",
     ]
+    assert "Visibility:  private" in (await node("package", "show", "acme/core")).out
+    assert (await node("key", "list")).out.splitlines()[1].endswith("user:mara")
     assert (await node("package", "list", "hexpm")).out == "no packages\n"
 
 

@@ -243,6 +243,12 @@ CASES = [
         no_longer_lists("package reserved"),
         "package reserve {}",
     ),
+    Case(
+        "package show acme/{}",
+        "GET /repos/{repository}/packages/{name}",
+        spellings("billing"),
+        prints("acme/{}"),
+    ),
     Case("package list {}", "GET /packages", spellings("acme"), prints("{}/billing")),
     Case("mirror show {}", "GET /mirror/kept", MIRRORED, prints("tarballs/{name}-")),
     Case(

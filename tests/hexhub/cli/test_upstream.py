@@ -1,4 +1,4 @@
-"""`hexhub upstream`, and prefetch, export, import and hub.yaml for vendor repositories."""
+"""`hexhub vendor`, and prefetch, export, import and hub.yaml for vendor repositories."""
 
 import asyncio
 import json
@@ -127,7 +127,7 @@ async def test_doctor_reports_an_expired_license_and_an_outage_differently(world
     assert (await finding()).level == "bad"
     world.vendor.secret = "renewed"
     expired = await finding()
-    assert (expired.level, expired.fix) == ("bad", "hexhub upstream set oban --key-file FILE")
+    assert (expired.level, expired.fix) == ("bad", "hexhub vendor set oban --key-file FILE")
     hub, paused = world.hub.hub, mirror_settings.MirrorSettings(paused=True)
     await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
     assert (await finding()).level == "note"
@@ -142,7 +142,7 @@ async def test_prefetch_does_not_ignore_a_tool_when_an_upstream_is_selected(worl
 async def test_organization_cannot_be_deleted_while_it_has_an_upstream(world):
     await world.add()
     output = await world.node("org", "delete", "acme", "--reason", "closed", "--yes")
-    assert "hexhub upstream remove" in output.err.replace(f"--hub {world.hub.url} ", "")
+    assert "hexhub vendor remove" in output.err.replace(f"--hub {world.hub.url} ", "")
 
 
 @pytest.mark.extended

@@ -1,4 +1,4 @@
-"""`hexhub hook` and `hexhub org invitation`."""
+"""`hexhub webhook` and `hexhub org invitation`."""
 
 from __future__ import annotations
 

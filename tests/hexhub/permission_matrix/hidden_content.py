@@ -118,6 +118,6 @@ async def plant(world, vendor_url):
     hook = await _succeed(world.boss("POST", f"{acme}/hooks", {"url": url}))
     await world.hub.hub.search.docs.wait_until_indexed()
     return {
-        "/admin/hooks": (await operator("POST", "/hooks", url=url))["id"],
+        "/admin/webhooks": (await operator("POST", "/hooks", url=url))["id"],
         "": hook["id"],
     }

@@ -99,6 +99,7 @@ URLS = {
         "/search.json?q=zzhostednam",
     ],
     "/dashboard/downloads": ["/dashboard/downloads", "/dashboard/downloads?export=csv"],
+    "/setup/plain": ["/setup/plain", "/setup/plain?repository=acme"],
     "/setup": ["/setup", "/setup?repository=acme"],
     "/orgs/{name}": [
         f"/orgs/acme?show={tab}" for tab in ("packages", "members", "keys", "policies", "audit")
@@ -110,7 +111,7 @@ URLS = {
         f"/sources/-/platforms/linux-x64/nifs/acme:sec/{VERSION}"
     ],
     "/api/admin/mirror/bytes": [f"/api/admin/mirror/bytes?upstream=vendor&path={VENDOR_FILE}"],
-    "/admin/kept/{name}": ["/admin/kept/plug"],
+    "/admin/cached-packages/{name}": ["/admin/cached-packages/plug"],
 }
 """Replace the matrix's request, where a route has several views or needs other parameters."""
 NEED_PREPARATION = {

@@ -308,18 +308,18 @@ async def test_a_user_without_a_refresh_token_is_on_the_admin_page(hub, acme):
     hub.hub.auth.sso.settings = replace(hub.hub.auth.sso.settings, offline_access=False)
     browser = await sign_in(hub, acme)
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
-    assert "no refresh token is stored" in (await browser.get("/admin/identity")).text
+    assert "no refresh token is stored" in (await browser.get("/admin/sso")).text
 
 
 async def test_the_defaults_of_the_mapping_form_are_accepted(hub, acme, mara):
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
     await hub.organization("acme", mara)
     browser = await sign_in(hub, acme)
-    page = await browser.get("/admin/identity")
+    page = await browser.get("/admin/sso")
     organization, role = re.findall(r'<option value="([^"]*)" selected', page.text)
     assert (organization, role) == ("acme", "read")
     saved = await browser.submit(
-        page, "/admin/identity/groups", group="staff", organization=organization, role=role
+        page, "/admin/sso/groups", group="staff", organization=organization, role=role
     )
     assert saved.status == 303
 

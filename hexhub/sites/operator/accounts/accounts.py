@@ -11,6 +11,7 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import (
+    effective_credentials,
     emails,
     organization_keys,
     organizations,
@@ -249,9 +250,18 @@ def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
 @routes.get("/keys", allow=READ)
 @Spec(returns=[KEY], paginated=True)
 async def list_keys(
-    call: Call, *, user: Query[str | None], org: Query[str | None], id: Query[str | None]
+    call: Call,
+    *,
+    user: Query[str | None],
+    org: Query[str | None],
+    id: Query[str | None],
+    all: Query[bool],
 ) -> StreamResponse:
-    """List an owner's active keys or, with `id`, the active key that has this ID."""
+    """List an owner's active keys, `all` of them, or the active key that has this `id`."""
+    if all and not (user or org or id):
+        return list_response(
+            call, await table_scans.read_in_thread(call.hub.store, _all_keys, call.now)
+        )
     if id:
         found = await _select_key(call, user, org, id)
         with call.hub.store.view() as view:
@@ -259,6 +269,12 @@ async def list_keys(
     with call.hub.store.view() as view:
         owner = _owner(view, user, org)
         return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
+
+
+def _all_keys(view: View, now: datetime) -> list[dict[str, object]]:
+    current = (effective_credentials.key(view, key) for key in view.scan(Key))
+    live = (key for key in current if not key.revoked(now))
+    return [_key(view, key) for key in sorted(live, key=lambda key: (key.owner, key.name))]
 
 
 async def _select_key(call: Call, user: str | None, org: str | None, text: str) -> Key:

@@ -293,6 +293,7 @@ async def import_docs(
             partial(hub.storage.put, spooled),
             imports.import_docs,
             *(repository, package, version, spooled.checksum, call.now, import_origin(call)),
+            spooled.size,
         )
     return {"state": "imported"}
 

@@ -159,7 +159,7 @@ def _describe(row: Record) -> dict[str, str]:
             fix = "remove the webhook and add it again"
         case NamedUpstream():
             name = f"key of the upstream {row.name}"
-            fix = f"hexhub upstream set {row.name} --key-file FILE"
+            fix = f"hexhub vendor set {row.name} --key-file FILE"
         case _:
             name, fix = "staged configuration", "apply the configuration file again"
     return {"name": name, "fix": fix}

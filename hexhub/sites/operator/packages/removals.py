@@ -23,7 +23,7 @@ from hexhub.sites.operator.framework.specs import Query, Spec
 routes = Routes(operator_pipeline)
 
 SUMMARY = """{repository: str, name: str, versions: [str], owners: [str], downloads: int,
-    updated_at: time}"""
+    downloads_today: int, updated_at: time}"""
 EXTENT = """{packages: [str], members: [str], keys: int, policies: int,
     left_without_owner: [str]}"""
 
@@ -78,12 +78,14 @@ async def versions(call: Call) -> StreamResponse:
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
     repository, name = package.repository, package.name
     releases = call.hub.releases.get_in_slice(view, repository, name)
+    counted = downloads.summarize(view, repository, name, today=call.now.date())
     return {
         "repository": repository,
         "name": name,
         "versions": [each.version for each in releases.all],
         "owners": [owner.username for owner in owners.all_of(view, package)],
-        "downloads": downloads.of_package(view, repository, name, call.now.date()).get("all", 0),
+        "downloads": counted.before_today,
+        "downloads_today": sum(counted.today.values()),
         "updated_at": package.updated_at,
     }
 

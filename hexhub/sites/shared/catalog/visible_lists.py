@@ -25,6 +25,10 @@ class VisibleLists:
         """Return all matching packages, by relevance or by `sort`."""
         return await self._hub.search.packages.find(self.repositories, query, sort, self._today)
 
+    async def packages_with_today(self, query: Query, sort: str) -> Sequence[PackageSummary]:
+        """Like `packages`, but the download counts include today."""
+        return self._hub.search.packages.with_today(await self.packages(query, sort), sort)
+
     async def docs(
         self, text: str, *, within: Collection[Name] | None = None, limit: int, offset: int = 0
     ) -> Results:

@@ -79,7 +79,7 @@ def require_mirror(call: Call) -> Mirror:
     return call.hub.mirror
 
 
-@routes.get("/kept", allow=pipeline.READ_ACCESS)
+@routes.get("/cached-packages", allow=pipeline.READ_ACCESS)
 async def list_cached(call: Call) -> StreamResponse:
     """List cached packages by size, starting with those that have versions removed upstream."""
     mirror = call.hub.mirror
@@ -116,7 +116,7 @@ def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
     return "upstream" if mirror.names.source(name) is PackageSource.UPSTREAM else "own"
 
 
-@routes.get("/kept/{name}", allow=pipeline.READ_ACCESS)
+@routes.get("/cached-packages/{name}", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show the cached files of a package by version."""
     mirror, name = require_mirror(call), call.path["name"]
@@ -199,7 +199,7 @@ def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
     return found
 
 
-@routes.post("/kept/evict", allow=pipeline.WRITE_ACCESS)
+@routes.post("/cached-packages/evict", allow=pipeline.WRITE_ACCESS)
 async def evict(call: Call) -> StreamResponse:
     """Evict the selected packages. They are fetched again on the next request."""
     mirror, names = require_mirror(call), await _selected_names(call)
@@ -207,7 +207,7 @@ async def evict(call: Call) -> StreamResponse:
     return await _start_job(call, "mirror.evict", names, work)
 
 
-@routes.post("/kept/refresh", allow=pipeline.WRITE_ACCESS)
+@routes.post("/cached-packages/refresh", allow=pipeline.WRITE_ACCESS)
 async def refresh(call: Call) -> StreamResponse:
     """Revalidate the selected packages against the upstream."""
     mirror, names = require_mirror(call), await _selected_names(call)
@@ -232,7 +232,7 @@ async def _start_job(call: Call, kind: str, names: list[str], work: Work) -> Str
             status=422,
             title="No packages selected",
             message="Select at least one package and try again.",
-            back="/admin/kept",
+            back="/admin/cached-packages",
         )
     about = (
         names[0]
@@ -296,7 +296,7 @@ async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
     return before is None or before.checksum != copy.row.checksum
 
 
-@routes.post("/kept/{name}/forget", allow=pipeline.WRITE_ACCESS)
+@routes.post("/cached-packages/{name}/forget", allow=pipeline.WRITE_ACCESS)
 async def evict_version(call: Call) -> StreamResponse:
     """Evict one version immediately."""
     mirror, name, version = (
@@ -312,4 +312,4 @@ async def evict_version(call: Call) -> StreamResponse:
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
     left = _requested_rows(call, name)
-    return pages.redirect(f"/admin/kept/{name}" if left else "/admin/kept")
+    return pages.redirect(f"/admin/cached-packages/{name}" if left else "/admin/cached-packages")

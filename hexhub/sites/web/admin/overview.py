@@ -79,6 +79,7 @@ async def show(call: Call) -> StreamResponse:
         counts=counts,
         alone=alone,
         first_day=first_day.remaining_steps(call),
+        organization=first_day.own_organization(call),
         accepts_public_packages=quotas.accepts_public_packages(call),
         working=len(working),
         clashes=clashes,

@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
-from hexhub.sites.web.common import pages, paging
+from hexhub.sites.web.common import former_paths, pages, paging
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, SIGNED_IN, form_pipeline
 
 READ_ACCESS: Access = SIGNED_IN
@@ -33,7 +33,7 @@ SECTIONS = (
             ("/admin/organizations", "Organizations"),
             ("/admin/keys", "API keys"),
             ("/admin/downloads", "Download history"),
-            ("/admin/identity", "Single sign-on"),
+            ("/admin/sso", "Single sign-on"),
         ),
     ),
     (
@@ -51,7 +51,7 @@ SECTIONS = (
             ("/admin/upstream", "Upstream"),
             ("/admin/vendors", "Vendor repositories"),
             ("/admin/sources", "Allowed sources"),
-            ("/admin/kept", "Cached packages"),
+            ("/admin/cached-packages", "Cached packages"),
             ("/admin/rules", "Rules"),
         ),
     ),
@@ -61,9 +61,9 @@ SECTIONS = (
             ("/admin/cluster", "Cluster"),
             ("/admin/storage", "Storage"),
             ("/admin/backups", "Backups"),
-            ("/admin/notice", "Announcement"),
-            ("/admin/mails", "Outgoing email"),
-            ("/admin/hooks", "Webhooks"),
+            ("/admin/announcement", "Announcement"),
+            ("/admin/outgoing-email", "Outgoing email"),
+            ("/admin/webhooks", "Webhooks"),
             ("/admin/audit", "Audit log"),
         ),
     ),
@@ -77,7 +77,7 @@ HELP_TOPICS = {
     "/admin/organizations": "organizations",
     "/admin/keys": "api-keys",
     "/admin/downloads": "download-history",
-    "/admin/identity": "sso",
+    "/admin/sso": "sso",
     "/admin/repositories": "operations/storage#set-a-storage-quota-for-an-organization",
     "/admin/packages": "retention#removing-and-moving-packages",
     "/admin/names": "mirror#dependency-confusion-protection",
@@ -85,14 +85,14 @@ HELP_TOPICS = {
     "/admin/upstream": "mirror",
     "/admin/vendors": "vendor-repositories",
     "/admin/sources": "allowed-sources",
-    "/admin/kept": "mirror#limit-or-clear-the-caches-disk-space",
+    "/admin/cached-packages": "mirror#limit-or-clear-the-caches-disk-space",
     "/admin/rules": "package-rules",
     "/admin/cluster": "operations/cluster#check-the-clusters-status",
     "/admin/storage": "operations/storage",
     "/admin/backups": "operations/backup",
-    "/admin/notice": "email#show-an-announcement-to-all-users",
-    "/admin/mails": "email",
-    "/admin/hooks": "webhooks",
+    "/admin/announcement": "email#show-an-announcement-to-all-users",
+    "/admin/outgoing-email": "email",
+    "/admin/webhooks": "webhooks",
     "/admin/audit": "audit-log",
 }
 """The manual topic for each menu entry."""
@@ -107,7 +107,7 @@ async def administration(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
 
     return await form_pipeline(
-        call, checked, page_of=lambda call: find_section(call.request.raw_path)[0]
+        call, checked, page_of=lambda call: find_section(former_paths.current_path(call))[0]
     )
 
 

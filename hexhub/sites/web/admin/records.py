@@ -29,7 +29,7 @@ async def show_audit_log(call: Call) -> StreamResponse:
     return pipeline.page("audit.html", results=await audit_log.search(call, None))
 
 
-@routes.get("/mails", allow=pipeline.READ_ACCESS)
+@routes.get("/outgoing-email", allow=pipeline.READ_ACCESS)
 async def show_email_queue(call: Call) -> StreamResponse:
     """List recent emails with their delivery status."""
     wanted, state = pipeline.search_text(call), str(call.query.get("state", ""))
@@ -63,15 +63,15 @@ def _state(mail: Mail) -> str:
     return "failed" if mail.error else "waiting"
 
 
-@routes.post("/mails/again", allow=pipeline.WRITE_ACCESS)
+@routes.post("/outgoing-email/again", allow=pipeline.WRITE_ACCESS)
 async def retry_email(call: Call) -> StreamResponse:
     """Retry an email immediately, even if it has failed permanently."""
     key = (form_text(call, "moment"), form_text(call, "to"), form_text(call, "n"))
     await call.hub.store.transact(mail_queue.retry_now, call.origin, key, call.now)
-    return pages.redirect("/admin/mails")
+    return pages.redirect("/admin/outgoing-email")
 
 
-@routes.get("/notice", allow=pipeline.READ_ACCESS)
+@routes.get("/announcement", allow=pipeline.READ_ACCESS)
 async def show_notice(call: Call) -> StreamResponse:
     """Show the current announcement and the form to replace it."""
     return _notice(call)
@@ -85,7 +85,7 @@ def _notice(call: Call, *, status: int = 200, errors: Errors | None = None) -> R
     )
 
 
-@routes.post("/notice", allow=pipeline.WRITE_ACCESS)
+@routes.post("/announcement", allow=pipeline.WRITE_ACCESS)
 async def set_notice(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
     try:
@@ -94,11 +94,11 @@ async def set_notice(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return _notice(call, status=422, errors=error.errors)
-    return pages.redirect("/admin/notice")
+    return pages.redirect("/admin/announcement")
 
 
-@routes.post("/notice/clear", allow=pipeline.WRITE_ACCESS)
+@routes.post("/announcement/clear", allow=pipeline.WRITE_ACCESS)
 async def clear_notice(call: Call) -> StreamResponse:
     """Remove the announcement."""
     await call.hub.store.transact(notices.clear, call.origin, call.now)
-    return pages.redirect("/admin/notice")
+    return pages.redirect("/admin/announcement")

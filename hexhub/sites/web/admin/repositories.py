@@ -78,12 +78,14 @@ async def list_packages(call: Call) -> StreamResponse:
         clashes = {(each.repository, each.name) for each in upstream_names.list_conflicts(view)}
     chosen = str(call.query.get("repository", ""))
     sort = str(call.query.get("sort", "name"))
-    listed = await call.hub.search.packages.find(
+    catalog, order = call.hub.search.packages, sort if sort in dict(SORTS) else "name"
+    listed = await catalog.find(
         [chosen] if chosen in every else every,
         Query.parse(pipeline.search_text(call)),
-        sort if sort in dict(SORTS) else "name",
+        order,
         call.now.date(),
     )
+    listed = catalog.with_today(listed, order)
     part, pager = pipeline.paged(call, listed)
     return pipeline.page(
         "packages.html",
@@ -136,7 +138,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         retains_name=retains_name,
         errors=errors,
         address=package_paths.package_path(repository, name) if public else None,
-        size=sum(release.size for release in releases),
+        size=sum(release.size + (release.docs_size or 0) for release in releases),
     )
 
 

@@ -28,7 +28,7 @@ from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
 
 routes = Routes(pipeline.administration)
 
-ADDRESS = "/admin/identity"
+ADDRESS = "/admin/sso"
 GAPS_SHOWN = 100
 NO_ERRORS: Mapping[str, str] = {}
 
@@ -51,7 +51,7 @@ class SignInPreview:
     is_watched: bool
 
 
-@routes.get("/identity", allow=pipeline.READ_ACCESS)
+@routes.get("/sso", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show the effective settings, group mappings and recent failures."""
     return _page(call, gaps=await sso_status.load(call.hub))
@@ -118,7 +118,7 @@ def _format_duration(time: timedelta, nothing: str = "") -> str:
     return nothing
 
 
-@routes.post("/identity/groups", allow=pipeline.WRITE_ACCESS)
+@routes.post("/sso/groups", allow=pipeline.WRITE_ACCESS)
 async def add_mapping(call: Call) -> StreamResponse:
     """Map a group to a role and apply it to known members immediately."""
     store, organization = call.hub.store, form_text(call, "organization") or HUB
@@ -137,7 +137,7 @@ async def add_mapping(call: Call) -> StreamResponse:
     return pages.redirect(ADDRESS)
 
 
-@routes.post("/identity/groups/remove", allow=pipeline.WRITE_ACCESS)
+@routes.post("/sso/groups/remove", allow=pipeline.WRITE_ACCESS)
 async def remove_mapping(call: Call) -> StreamResponse:
     """Remove a group mapping and revoke the role from its members immediately."""
     store, given = call.hub.store, group_roles.parse(form_text(call, "right"))

@@ -39,8 +39,9 @@ class Sums:
 
     own: dict[str, Sum] = field(default_factory=dict)
     cached_by_kind: dict[str, Sum] = field(default_factory=dict)
-    docs: int = 0
-    """Releases with documentation here."""
+    docs: Sum = field(default_factory=Sum)
+    unmeasured_docs: int = 0
+    """The archives in `docs` that predate the recording of sizes."""
 
     @property
     def releases(self) -> Sum:
@@ -54,13 +55,13 @@ class Sums:
 
     @property
     def size(self) -> int:
-        """Bytes of tarballs published here and of cached files, without documentation published here."""
-        return self.releases.size + self.files.size
+        """Bytes of published tarballs and documentation, and of cached files."""
+        return sum(self.by_origin.values())
 
     @property
     def by_origin(self) -> dict[str, int]:
         """The parts of `size`, under their names in the daily totals."""
-        return {HOSTED: self.releases.size, CACHE: self.files.size}
+        return {HOSTED: self.releases.size + self.docs.size, CACHE: self.files.size}
 
 
 def _combine(sums: dict[str, Sum]) -> Sum:
@@ -97,7 +98,9 @@ async def _read(hub: Hub) -> Sums:
     async for releases in table_scans.rows(hub.store, Release, pause_s=0):
         for release in releases:
             sums.own.setdefault(release.repository, Sum()).add(release.size)
-            sums.docs += release.has_docs
+            if release.has_docs:
+                sums.docs.add(release.docs_size or 0)
+                sums.unmeasured_docs += release.docs_size is None
     async for batch in table_scans.rows(hub.store, CachedFile, pause_s=0):
         for row in batch:
             kind, below, _ = cached_files.split_key(row.path)[1].partition("/")

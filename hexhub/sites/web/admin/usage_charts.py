@@ -18,7 +18,7 @@ from hexhub.sites.web.common.formatting import short, size
 PACKAGES_SHOWN = 10
 DOWNLOADS = {CACHE: "From the cache", UPSTREAM: "Cache misses", HOSTED: "Published here"}
 REFUSALS = {name: name.capitalize() for name in daily_usage.REFUSALS}
-STORAGE = {CACHE: "Cached files", HOSTED: "Published tarballs"}
+STORAGE = {CACHE: "Cached files", HOSTED: "Published files"}
 
 Days = Mapping[date, Mapping[str, int] | None]
 
@@ -30,7 +30,8 @@ class Figure:
     title: str
     unit: str
     headline: str
-    svg: Markup
+    svg: Markup | None
+    """None if every value is zero."""
     totals: dict[str, str]
     days: dict[date, list[str]]
     note: str
@@ -44,6 +45,12 @@ class Usage:
     packages: list[tuple[str, int]]
     is_recorded: bool
     has_gaps: bool = False
+
+    @property
+    def empty(self) -> str:
+        """One sentence in place of the charts without a value."""
+        *rest, last = [each.title.lower() for each in self.figures if not each.svg] or [""]
+        return last and f"No {', '.join(rest)}{' or ' * bool(rest)}{last} in this period."
 
 
 def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
@@ -69,7 +76,7 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
     figures = [
         _figure("Downloads", "tarballs per day", DOWNLOADS, counts, totals),
         _figure(
-            "Saved by the cache",
+            "Cache savings",
             "upstream traffic per day",
             {SAVED_BYTES: "Saved"},
             counts,
@@ -105,11 +112,14 @@ def _figure(
     selected = {day: None if values is None else select(values) for day, values in days.items()}
     headline = format_value(sum(select(totals).values()))
     label = f"{title} in the last 30 days: {headline}. The table of daily figures has each value."
+    has_values = any(any(values.values()) for values in selected.values() if values)
     return Figure(
         title,
         unit,
         headline,
-        chart.daily(selected, label, size if format_value is size else short, format_value),
+        chart.daily(selected, label, size if format_value is size else short, format_value)
+        if has_values
+        else None,
         {name: format_value(value) for name, value in select(totals).items()},
         {
             day: list(map(format_value, values.values())) if values else ["no data"] * len(series)

@@ -16,25 +16,25 @@ routes = Routes(pipeline.administration)
 PAGE = partial(pipeline.page, "webhooks.html")
 
 
-@routes.get("/hooks", allow=pipeline.READ_ACCESS)
+@routes.get("/webhooks", allow=pipeline.READ_ACCESS)
 async def index(call: Call) -> StreamResponse:
     """List webhooks and show the form to add one."""
     return webhooks.overview(call, "", PAGE)
 
 
-@routes.post("/hooks", allow=pipeline.WRITE_ACCESS)
+@routes.post("/webhooks", allow=pipeline.WRITE_ACCESS)
 async def add(call: Call) -> StreamResponse:
     """Create a webhook."""
     return await webhooks.add(call, "", PAGE)
 
 
-@routes.get("/hooks/{id}", allow=pipeline.READ_ACCESS)
+@routes.get("/webhooks/{id}", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show a webhook and its recent deliveries."""
     return webhooks.detail(call, "", PAGE)
 
 
-@routes.post("/hooks/{id}", allow=pipeline.WRITE_ACCESS)
+@routes.post("/webhooks/{id}", allow=pipeline.WRITE_ACCESS)
 async def run_action(call: Call) -> StreamResponse:
     """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     return await webhooks.perform_action(call, "", PAGE)

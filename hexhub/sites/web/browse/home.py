@@ -34,7 +34,7 @@ async def show(call: Call) -> StreamResponse:
     hub, lists = call.hub, VisibleLists(call)
     fetched = await cached_lists.newest(hub) if PUBLIC in lists.repositories else []
     recent = _by_package(await lists.recent(SCAN_LIMIT))
-    popular = await lists.packages(Query(), "recent_downloads")
+    popular = await lists.packages_with_today(Query(), "recent_downloads")
     newest = await lists.packages(Query(), "inserted_at")
     packages, releases, downloads = await lists.totals()
     with hub.store.view() as view:

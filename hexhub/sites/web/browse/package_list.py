@@ -61,7 +61,7 @@ async def index(call: Call) -> StreamResponse:
     sort = chosen if chosen in known else "relevance" if text else "recent_downloads"
     lists = VisibleLists(call)
     query = Query.parse(text)
-    found = await lists.packages(query, sort)
+    found = await lists.packages_with_today(query, sort)
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
     docs = (await lists.docs(text, limit=5)).hits if text and page == 1 else []

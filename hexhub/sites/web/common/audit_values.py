@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from hexhub.domain.auth.oauth_clients import CLI, LOCAL_MCP, SEEDED, SETUP
 from hexhub.domain.core import events, provenance
 from hexhub.schema import PUBLIC, AuditRecord, Provenance
 from hexhub.sites.web.common.formatting import format_limit, pluralize
@@ -17,6 +18,7 @@ TARGET_FIELDS = (
 """The first of these fields in a record names its target."""
 HIDDEN_FIELDS = frozenset({"id", "type", "user_agent", "release", "billing_active", "gravatar"})
 VALUE_LENGTH_MAX = 200
+CLIENT_NAMES = {each.client_id: each.name for each in (LOCAL_MCP, CLI, SETUP, *SEEDED.values())}
 LABELS = {
     "bytes": "storage",
     "keep": "releases to keep",
@@ -58,6 +60,9 @@ def details(record: AuditRecord) -> str:
         params.pop("repository", None)
     if str(params.get("rule")).startswith("cooldown") and str(params.get("value")).isdecimal():
         params["minimum_age"] = _duration(int(params.pop("value")))
+    if (client := params.get("client_id")) and params.get("client") == client:
+        del params["client_id"]
+        params["client"] = CLIENT_NAMES.get(client, client)
     if isinstance(params.get("bytes"), int):
         params["bytes"] = format_limit(params["bytes"])
     return "; ".join(

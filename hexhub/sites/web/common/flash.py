@@ -36,10 +36,10 @@ INTERMEDIATE_STEPS = (
 
 MESSAGES = {
     "/admin/keys/revoke": "API key revoked.",
-    "/admin/mails/again": "Email queued for delivery.",
+    "/admin/outgoing-email/again": "Email queued for delivery.",
     "/admin/organizations": "Organization created.",
     "/admin/rules/remove": "Rule removed.",
-    "/admin/kept/{name}/forget": "Removed from the cache.",
+    "/admin/cached-packages/{name}/forget": "Removed from the cache.",
     "/admin/packages/{repository}/{name}/remove": "Removed from the repository.",
     "/dashboard/keys/revoke": "API key revoked.",
     "/dashboard/keys/revoke-all": "API keys revoked.",

@@ -24,6 +24,7 @@ from hexhub.sites.web.common import (
     enrollment,
     flash,
     form_state,
+    former_paths,
     lockouts,
     pages,
     return_paths,
@@ -43,7 +44,7 @@ PAGES_OF_FORMS = (
 
 
 def _page_of_form(call: Call) -> str:
-    path = call.request.raw_path.partition("?")[0]
+    path = former_paths.current_path(call)
     for pattern, page in PAGES_OF_FORMS:
         if found := pattern.fullmatch(path):
             return found.expand(page)

@@ -13,6 +13,7 @@ import zlib
 from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
+from hexhub.sites.web.common import former_paths
 
 COOKIE = "hexhub-typed"
 MAX_AGE_S = 900
@@ -39,7 +40,7 @@ def save(call: Call, response: StreamResponse) -> None:
         for name, value in call.body.items()
         if isinstance(name, str) and isinstance(value, str) and name not in SECRETS
     }
-    text = json.dumps([_path(call), fields]).encode()
+    text = json.dumps([former_paths.current_path(call), fields]).encode()
     packed = base64.urlsafe_b64encode(zlib.compress(text)).decode()
     if len(packed) <= SIZE_MAX:
         response.set_cookie(
@@ -65,7 +66,7 @@ def values_for(call: Call | None, action: str) -> FormValues:
     if call is None:
         return FormValues()
     if call.request.method == "POST":
-        sent = call.body if _path(call) == action else {}
+        sent = call.body if former_paths.current_path(call) == action else {}
         return FormValues({name: value for name, value in sent.items() if isinstance(value, str)})
     path, fields = _read_cookie(call)
     return FormValues(fields) if path == action else FormValues()
@@ -79,10 +80,6 @@ def clear_if_restored(call: Call | None, response: StreamResponse, text: str) ->
             response.del_cookie(
                 cookie_name(call), path="/", secure=call.hub.url.startswith("https://")
             )
-
-
-def _path(call: Call) -> str:
-    return call.request.raw_path.partition("?")[0]
 
 
 def _read_cookie(call: Call) -> tuple[str, dict[str, str]]:

@@ -56,8 +56,8 @@ class Page:
     """A rendered page, which is cached for all readers and so contains nothing about a hub.
 
     `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
-    pairs. `code_spans` has each section's inline code, by its URL. `moved` has the URL for each
-    former anchor.
+    pairs. `code_spans` has each section's inline code by its URL, and `openings` its first
+    sentence. `moved` has the URL for each former anchor.
     """
 
     title: str
@@ -65,6 +65,7 @@ class Page:
     contents: list[tuple[str, str]]
     sections: list[Item]
     code_spans: dict[str, list[str]]
+    openings: dict[str, str]
     moved: dict[str, str]
 
 
@@ -110,10 +111,12 @@ def _render(name: str) -> Page:
     headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
     title = _text(tokens[headings[0] + 1])
     sections = _sections(name, title, tokens, headings)
-    code_spans = {
-        section.ref: _code_spans(tokens[start:end])
+    bodies = {
+        section.ref: tokens[start:end]
         for section, (start, end) in zip(sections, pairwise([*headings, len(tokens)]), strict=True)
     }
+    code_spans = {ref: _code_spans(body) for ref, body in bodies.items()}
+    openings = {ref: _opening(body) or _opening(tokens) for ref, body in bodies.items()}
     blocks = _extract_snippets(tokens)
     html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
     for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
@@ -128,7 +131,7 @@ def _render(name: str) -> Page:
     for block, text in zip(blocks, rest, strict=True):
         parts += block, text
     moved = {old: _url(new, "") for old, new in moved_sections().get(name, {}).items()}
-    return Page(title, parts, contents, sections, code_spans, moved)
+    return Page(title, parts, contents, sections, code_spans, openings, moved)
 
 
 def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:
@@ -155,6 +158,13 @@ def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -
         )
         for start, end in zip(headings, [*headings[1:], len(tokens)], strict=True)
     ]
+
+
+def _opening(tokens: list[Token]) -> str:
+    """Return the first sentence outside of tables and code blocks."""
+    texts = (_text(text) for start, text in pairwise(tokens) if start.type == "paragraph_open")
+    sentence = re.split(r"(?<=[.?]) ", next(filter(None, texts), ""), maxsplit=1)[0]
+    return re.sub(":$", ".", sentence)
 
 
 def _code_spans(tokens: list[Token]) -> list[str]:

@@ -346,6 +346,26 @@ publishing:
   set-up-ci: clients#fetch-private-packages-in-ci
   set-up-your-laptop: developers#set-up-your-laptop
   umbrella-projects: reference/clients#umbrella-projects
+reference/cli:
+  hook: reference/cli#webhook
+  hook-add: reference/cli#webhook-add
+  hook-list: reference/cli#webhook-list
+  hook-log: reference/cli#webhook-log
+  hook-remove: reference/cli#webhook-remove
+  hook-resend: reference/cli#webhook-resend
+  hook-secret: reference/cli#webhook-secret
+  hook-switch: reference/cli#webhook-switch
+  hook-test: reference/cli#webhook-test
+  notice: reference/cli#announcement
+  notice-clear: reference/cli#announcement-clear
+  notice-set: reference/cli#announcement-set
+  notice-show: reference/cli#announcement-show
+  upstream: reference/cli#vendor
+  upstream-add: reference/cli#vendor-add
+  upstream-list: reference/cli#vendor-list
+  upstream-public-key: reference/cli#vendor-public-key
+  upstream-remove: reference/cli#vendor-remove
+  upstream-set: reference/cli#vendor-set
 reference/ownership:
   restore-drills: operations/restore-drill#run-a-restore-drill
   staging-hubs: operations/restore-drill#create-a-staging-hub

@@ -31,6 +31,7 @@ from hexhub.snippets import Target
 
 routes = Routes(form_pipeline)
 
+PLAIN = "/setup/plain"
 KEY_LIFETIME = timedelta(days=365)
 PUBLISH_KEY_LIFETIME = timedelta(days=30)
 ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
@@ -56,6 +57,12 @@ async def show(call: Call) -> StreamResponse:
     return await _page(call, repository, await _gleam_release(call, repository))
 
 
+@routes.get(PLAIN, allow=pages.READER)
+async def show_plain(call: Call) -> StreamResponse:
+    """Show the plain setup, or the main one on a hub that does not offer both."""
+    return await _page(call, _repository(call), None)
+
+
 @routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
 async def return_to_setup(call: Call) -> StreamResponse:
     """Redirect to the setup page after reauthentication. The user must resubmit the form."""
@@ -63,7 +70,8 @@ async def return_to_setup(call: Call) -> StreamResponse:
     query = urlencode(
         {name: typed[name] for name in ("repository", "tool", "place") if typed[name]}
     )
-    return pages.redirect(f"/setup?{query}" if query else "/setup")
+    page = PLAIN if typed["plain"] else "/setup"
+    return pages.redirect(f"{page}?{query}" if query else page)
 
 
 @routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
@@ -178,6 +186,7 @@ async def _page(
     entries = await git_releases.gleam_dependencies(call, release) if release else None
     others = other_organizations(call, repository)
     target = _with_key(setup_snippets.target_of(hub, repository, others), created)
+    plain = setup_panels.plain_setup(target)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,
@@ -190,7 +199,8 @@ async def _page(
         place=_choice(call, "place", setup_panels.PLACES, "laptop"),
         panels=setup_panels.panels(target, entries),
         organization_style=setup_panels.organization_style(target) if target.private else [],
-        plain_setup=setup_panels.plain_setup(target),
+        plain_setup=plain,
+        is_plain=bool(plain and (call.route.pattern == PLAIN or form_text(call, "plain"))),
         sections=setup_panels.sections(target),
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),

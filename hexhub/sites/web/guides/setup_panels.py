@@ -16,6 +16,7 @@ PROFILE_NOTE = (
     "It sets up this machine, and makes the project use the hub. "
     "Your other projects and your hex.pm sign-in are not affected."
 )
+UNDO_NOTE = "Run this in a project to also list the lines that the setup added to it."
 SELECTOR_NOTE = "The setup command offers to add these lines. Commit them."
 OPTIONS_NOTE = (
     "Add these to the project function, only together with the selector. "
@@ -67,7 +68,8 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
                 **laptop,
                 "Check the setup": [_step(target, "profile-status", "Run in the project")],
             }
-        if (undo := _step(target, f"{tool}-undo", "Remove the configuration")).text:
+        note = UNDO_NOTE if _uses_profile(target, tool) else ""
+        if (undo := _step(target, f"{tool}-undo", "Remove the configuration", note)).text:
             laptop["Undo the setup"] = [undo]
         if tool == "gleam" and gleam_entries:
             steps = [*_laptop(target, tool), dependency]
@@ -175,7 +177,7 @@ def _key_note(target: Target, note: str) -> str:
     if not target.needs_key:
         return ""
     if target.other_organizations:
-        return f"{note} The key must read all these organizations. For an organization key, select that organization under Repositories."
+        return f"{note} The key must read all these organizations. For an organization key, select that organization in the sidebar."
     return note
 
 

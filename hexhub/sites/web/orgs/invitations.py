@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import invitations, memberships, organizations
 from hexhub.domain.core import validation
-from hexhub.errors import Errors, Invalid, TooManyRequests
+from hexhub.errors import Errors, Invalid, NotFound, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
@@ -134,7 +134,10 @@ def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
 @routes.get("/invitation", allow=pages.LINK_HOLDER)
 async def show(call: Call) -> StreamResponse:
     """Show the invitation. A GET must not accept it, because email scanners follow links."""
-    return _offer(call, {})
+    try:
+        return _offer(call, {})
+    except NotFound:
+        return pages.page("orgs/invitation_ended.html", status=404)
 
 
 @routes.post("/invitation", allow=pages.LINK_HOLDER)

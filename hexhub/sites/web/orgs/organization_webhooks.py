@@ -34,28 +34,28 @@ async def _page(call: Call, found: Organization) -> webhooks.Page:
     return partial(pages.page, "orgs/organization_webhooks.html", **head)
 
 
-@routes.get("/orgs/{name}/hooks", allow=SIGNED_IN)
+@routes.get("/orgs/{name}/webhooks", allow=SIGNED_IN)
 async def index(call: Call) -> StreamResponse:
     """List the webhooks, with the form to add one."""
     found = require_organization_admin(call)
     return webhooks.overview(call, found.name, await _page(call, found))
 
 
-@routes.post("/orgs/{name}/hooks", allow=RECENTLY_AUTHENTICATED)
+@routes.post("/orgs/{name}/webhooks", allow=RECENTLY_AUTHENTICATED)
 async def add(call: Call) -> StreamResponse:
     """Create a webhook."""
     found = require_organization_admin(call)
     return await webhooks.add(call, found.name, await _page(call, found))
 
 
-@routes.get("/orgs/{name}/hooks/{id}", allow=SIGNED_IN)
+@routes.get("/orgs/{name}/webhooks/{id}", allow=SIGNED_IN)
 async def show(call: Call) -> StreamResponse:
     """Show a webhook and its recent deliveries."""
     found = require_organization_admin(call)
     return webhooks.detail(call, found.name, await _page(call, found))
 
 
-@routes.post("/orgs/{name}/hooks/{id}", allow=RECENTLY_AUTHENTICATED)
+@routes.post("/orgs/{name}/webhooks/{id}", allow=RECENTLY_AUTHENTICATED)
 async def perform_action(call: Call) -> StreamResponse:
     """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     found = require_organization_admin(call)

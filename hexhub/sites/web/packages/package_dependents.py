@@ -33,7 +33,7 @@ class Dependant:
 async def find(call: Call, repository: str, name: str) -> Sequence[PackageSummary]:
     """List packages with any release that depends on this one, most downloaded first."""
     wanted = Query(depends=name if repository == PUBLIC else f"{repository}:{name}")
-    return await VisibleLists(call).packages(wanted, "recent_downloads")
+    return await VisibleLists(call).packages_with_today(wanted, "recent_downloads")
 
 
 async def count(call: Call, repository: str, name: str) -> int | None:

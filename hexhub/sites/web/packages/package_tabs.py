@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
@@ -78,8 +79,11 @@ def _sidebar_context(
         key = package.repository, package.name
         if of_version:
             counted = downloads.summarize(view, *key, release.version, today=today)
+            latest: Mapping[str, int] = counted.today
         else:
             counted = call.hub.search.packages.downloads.get(view, *key, today)
+            latest = call.hub.search.packages.downloads.of_today(view, today).get(key, {})
+        counted = counted.as_of_tomorrow(sum(latest.values()))
         owned_by = _owners(view, package)
     return {
         "owners": owned_by,
@@ -88,7 +92,7 @@ def _sidebar_context(
         "run_url": provenance.run_url(build_provenance) if build_provenance else None,
         "unproven": found.listed.without_ci,
         "downloads": counted.by_period(),
-        "chart": chart.weekly(counted.recent, today),
+        "chart": chart.weekly(counted.recent, today + timedelta(days=1)),
     }
 
 

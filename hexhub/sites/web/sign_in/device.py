@@ -38,8 +38,12 @@ routes = Routes(partial(form_pipeline, page_of=_code_page))
 
 @routes.get("/oauth/device", allow=RECENTLY_AUTHENTICATED)
 async def show(call: Call) -> StreamResponse:
-    """Show the user code form, prefilled from the URL."""
-    return _form(call, device_codes.normalize_user_code(call.query.get("user_code")))
+    """Show the consent form if the URL has a valid code, and otherwise ask for the code."""
+    code = device_codes.normalize_user_code(call.query.get("user_code"))
+    try:
+        return _consent(call, _find_pending(call, code)) if code else _form(call, code)
+    except (NotFound, TooManyRequests) as error:
+        return _form(call, code, str(error))
 
 
 def _form(call: Call, code: str, error_message: str | None = None, status: int = 200) -> Response:

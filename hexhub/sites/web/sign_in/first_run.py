@@ -1,15 +1,22 @@
-"""Creates the first administrator through a one-time link printed at startup."""
+"""Creates the first administrator and organization through a one-time link printed at startup."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import first_run_tokens, sessions, users
+from cluster import Transaction
+from hexhub.domain.accounts import first_run_tokens, organizations, sessions, users
+from hexhub.domain.catalog import quotas
 from hexhub.domain.core import validation
+from hexhub.domain.core.actors import Actor
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import User
 from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pages.web)
 
@@ -34,9 +41,19 @@ def _check_token(call: Call) -> str:
 @routes.get("/first-run", allow=pages.LINK_HOLDER)
 async def show(call: Call) -> StreamResponse:
     """Show the form for creating the first administrator."""
-    return pages.page(
-        "sign_in/first_run.html", token=_check_token(call), errors={}, username="", email=""
-    )
+    return pages.page("sign_in/first_run.html", token=_check_token(call), errors={})
+
+
+def _initialize(tx: Transaction, call: Call, hashed: str | None) -> User:
+    """One transaction, so that an invalid organization leaves the link usable."""
+    username, email, now = call.body.get("username"), call.body.get("email"), call.now
+    user = users.create_first_administrator(tx, call.origin, username, email, hashed, now)
+    origin = replace(call.origin, actor=Actor(user=user))
+    if name := form_text(call, "organization").strip():
+        organizations.create(tx, origin, name, user.username, now)
+    if form_text(call, "private_only"):
+        quotas.allow_private_only(tx, origin, now)
+    return user
 
 
 @routes.post("/first-run", allow=pages.LINK_HOLDER)
@@ -54,18 +71,9 @@ async def create(call: Call) -> StreamResponse:
             }
         )
         hashed = await hub.auth.passwords.hash(str(password)) if hub.password_sign_in else None
-        user = await hub.store.transact(
-            users.create_first_administrator, call.origin, username, email, hashed, call.now
-        )
+        user = await hub.store.transact_in_thread(_initialize, call, hashed)
     except Invalid as error:
-        return pages.page(
-            "sign_in/first_run.html",
-            status=422,
-            token=token,
-            errors=error.errors,
-            username=str(username or ""),
-            email=str(email or ""),
-        )
+        return pages.page("sign_in/first_run.html", status=422, token=token, errors=error.errors)
     session, cookie = browser_sessions.new_session(call, user.username)
     await hub.store.transact(sessions.create, call.origin, session, call.now)
     response = pages.redirect("/admin")

@@ -26,8 +26,8 @@ if (location.pathname === "/login" && location.hash) {
   }
 }
 
-// For the same reason, the browser follows a section of the manual that has moved.
-if (location.pathname.startsWith("/help/")) {
+// For the same reason, the browser follows a section that has moved.
+if (/^\/(help\/|setup)/.test(location.pathname)) {
   const section = document.getElementById(location.hash.slice(1));
   if (section?.matches(".moved")) location.replace(section.querySelector("a").href);
 }

@@ -33,7 +33,7 @@ MAILS = {
 """Labels of the optional notifications, by email template."""
 
 
-@routes.get("/dashboard/mails", allow=SIGNED_IN)
+@routes.get("/dashboard/notifications", allow=SIGNED_IN)
 async def show(call: Call) -> StreamResponse:
     """Show the notification preferences."""
     user = require_session(call)[0]
@@ -45,7 +45,7 @@ async def show(call: Call) -> StreamResponse:
     )
 
 
-@routes.post("/dashboard/mails", allow=SIGNED_IN)
+@routes.post("/dashboard/notifications", allow=SIGNED_IN)
 async def save(call: Call) -> StreamResponse:
     """Save the notification preferences."""
     wanted = frozenset(name for name in mail_queue.OPTIONAL if f"mail:{name}" in call.body)
@@ -56,7 +56,7 @@ async def save(call: Call) -> StreamResponse:
         wanted,
         call.now,
     )
-    return pages.redirect("/dashboard/mails")
+    return pages.redirect("/dashboard/notifications")
 
 
 def _verify_link(call: Call) -> tuple[User, str]:

@@ -43,8 +43,8 @@ class Laptop:
         await eventually(lambda: self.pending() or command.done())
         assert not command.done(), command.result()
         code = self.pending().user_code
-        entered = await self.browser.send(f"/oauth/device?user_code={code}", "/oauth/device")
-        await self.browser.send(entered.location, "/oauth/device/authorize", decision=decision)
+        link = f"/oauth/device?user_code={code}"
+        await self.browser.send(link, "/oauth/device/authorize", decision=decision)
         return await command
 
     def pending(self):

@@ -115,7 +115,7 @@ async def test_no_total_is_stored_while_an_older_member_writes_daily_rows(hub, s
     await download_totals.update(store, today)
     assert len(rows(store, DownloadTotal)) == len(VERSIONS)
     with store.view() as view:
-        assert downloads.of_package(view, PUBLIC, "core", today)["all"] == 154
+        assert downloads.summarize(view, PUBLIC, "core", today=today).by_period()["all"] == 154
 
 
 async def test_a_moved_day_is_added_to_downloads_in_the_target(hub, store):

@@ -228,8 +228,8 @@ async def test_cached_tarballs_of_removed_releases_are_marked(
     root = Browser(hub)
     await root.sign_in("root", "a good password")
     assert "1 cached release removed upstream" in (await root.get("/admin")).text
-    assert "1 removed upstream" in (await root.get("/admin/kept")).text
-    assert "removed upstream" in (await root.get("/admin/kept/larch")).text
+    assert "1 removed upstream" in (await root.get("/admin/cached-packages")).text
+    assert "removed upstream" in (await root.get("/admin/cached-packages/larch")).text
     result = await rule_verdicts.evaluate_release(hub.hub, "hexpm", "larch", "1.0.0")
     assert (result.refused, rule_verdicts.REMOVED in result.why) == (False, True)
 

@@ -88,7 +88,7 @@ async def change_profile(probe):
     for path, fields in {
         "/theme": {"theme": "dark"},
         "/dashboard/profile": {"full_name": "A Guest"},
-        "/dashboard/mails": {f"mail:{template}": "on"},
+        "/dashboard/notifications": {f"mail:{template}": "on"},
         "/dashboard/emails": {"email": "second@example.org"},
         "/dashboard/emails/remove": {"email": "second@example.org"},
         "/login/confirm": {"password": PASSWORD},
@@ -234,9 +234,9 @@ async def provision(probe):
         await probe.send(method, path, body, by=by)
     mapping = {"group": "staff", "right": "acme:read"}
     await probe.post("/api/admin/sso/groups", mapping)
-    await probe.post("/admin/identity/groups/remove", mapping)
+    await probe.post("/admin/sso/groups/remove", mapping)
     await probe.post(
-        "/admin/identity/groups", {"group": "staff", "organization": "acme", "role": "read"}
+        "/admin/sso/groups", {"group": "staff", "organization": "acme", "role": "read"}
     )
     await probe.post("/api/admin/sso/groups/remove", mapping)
     await probe.post("/api/admin/sso/move")

@@ -65,15 +65,17 @@ async def change_settings(probe):
     notice, network = {"text": "Maintenance", "level": "warn"}, {"network": "192.0.2.0/24"}
     await probe.put(f"{ADMIN}/notice", notice)
     await probe.delete(f"{ADMIN}/notice")
-    await probe.post("/admin/notice", notice)
-    await probe.post("/admin/notice/clear")
+    await probe.post("/admin/announcement", notice)
+    await probe.post("/admin/announcement/clear")
     await probe.post(f"{ADMIN}/networks", network | {"rule": "blocked"})
     await probe.post(f"{ADMIN}/networks/forget", network)
     await probe.put(f"{ADMIN}/configuration", b"organizations: {}")
     await probe.put(f"{ADMIN}/setup", {"files": [{}]})
     mail = replace(probe.rows(schema.Mail)[-1], due=None, error="550 no such user")
     await probe.hub.hub.store.transact(Transaction.put, mail)
-    await probe.post("/admin/mails/again", {"moment": mail.moment, "to": mail.to, "n": mail.n})
+    await probe.post(
+        "/admin/outgoing-email/again", {"moment": mail.moment, "to": mail.to, "n": mail.n}
+    )
 
 
 async def change_rules(probe):
@@ -117,9 +119,9 @@ async def change_mirror(probe):
         "advisories": {"advisories": [advisory("EXPORTED-1", "jason")]},
     }.items():
         await probe.post(f"{ADMIN}/mirror/{action}", body)
-    await probe.post("/admin/kept/plug/forget", {"version": "1.0.0"})
+    await probe.post("/admin/cached-packages/plug/forget", {"version": "1.0.0"})
     for action in ("refresh", "evict"):
-        await probe.post(f"/admin/kept/{action}", {"all": "on"})
+        await probe.post(f"/admin/cached-packages/{action}", {"all": "on"})
         await finish_jobs(probe)
     await probe.post("/admin/upstream", {"wait": "60000"})
     await probe.post("/admin/upstream/test")

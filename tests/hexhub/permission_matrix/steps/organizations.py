@@ -52,7 +52,7 @@ async def change_webhooks(probe):
     await probe.post(f"/api/admin/hooks/{planted}/secret")
     await probe.post(f"/api/admin/hooks/{planted}/active", {"active": True})
     await probe.post(f"{PAGE}/hooks/{planted}", {"act": "secret"})
-    await probe.post(f"/admin/hooks/{probe.world.ids['/admin/hooks']}", {"act": "secret"})
+    await probe.post(f"/admin/webhooks/{probe.world.ids['/admin/webhooks']}", {"act": "secret"})
     async with receiver() as target:
         for path in (f"{API}/hooks", "/api/admin/hooks"):
             hook = f"{path}/{(await probe.json('POST', path, {'url': target.url}))['id']}"

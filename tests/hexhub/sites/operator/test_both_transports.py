@@ -85,8 +85,13 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         ("/admin/keys/test/permissions", {"user": "mara", "permission": typo}, 422, "resourse"),
         ("/keys", {"name": "new", "permissions": [typo]}, 422, "resourse"),
         ("/admin/keys?expires_s=60", key, 400, "JSON body"),
-        ("/admin/hooks?organization=acme", {"url": "http://127.0.0.1/hook"}, 400, "accepts: org"),
-        ("/admin/hooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
+        (
+            "/admin/webhooks?organization=acme",
+            {"url": "http://127.0.0.1/hook"},
+            400,
+            "accepts: org",
+        ),
+        ("/admin/webhooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
         ("/admin/retention/acme/run?package=", {}, 400, "package is empty"),
         ("/admin/import/owner?repository=", {}, 400, "repository is empty"),
     ):

@@ -48,7 +48,8 @@ def _search(pages: dict[str, manual.Page], query: str) -> list[Hit]:
     if _searcher is None:
         terms = vocabulary.load()
         spans = {ref: each for page in pages.values() for ref, each in page.code_spans.items()}
-        _searcher = Searcher(split_pages(pages, terms.topics), terms, spans)
+        openings = {ref: each for page in pages.values() for ref, each in page.openings.items()}
+        _searcher = Searcher(split_pages(pages, terms.topics), terms, spans, openings)
     return _searcher.search(query)
 
 

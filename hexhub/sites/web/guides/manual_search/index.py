@@ -15,7 +15,6 @@ Phrase = tuple[str, ...]
 
 WORD = re.compile(r"[a-z0-9]+")
 TITLE_SEPARATOR = re.compile(r"[,:(]|\band\b")
-EXCERPT_WORDS = 36
 
 TABLES = """
 create virtual table sections using fts5 (heading, body, tokenize = porter);
@@ -92,18 +91,17 @@ class Index:
         rows = self._connection.execute("select rowid from topics(?)", (_expression([phrase]),))
         return [row for (row,) in rows]
 
-    def excerpt(self, section: int, phrases: Sequence[Phrase]) -> tuple[str, ...]:
-        """Return the best passage of a section in pieces. Every second piece is a match."""
-        row = self._connection.execute(
-            f"select snippet(sections, 1, char(1), char(1), '…', {EXCERPT_WORDS}) "
-            "from sections(?) where rowid = ?",
-            (_expression(phrases), section),
-        ).fetchone()
-        if row is not None and row[0]:
-            return tuple(row[0].split("\1"))
-        # A heading that only groups subsections has no text of its own.
-        words = next((each.text for _, each in self.sections[section:] if each.text), "").split()
-        return (" ".join(words[:EXCERPT_WORDS]) + ("…" if words[EXCERPT_WORDS:] else ""),)
+    def highlight(self, text: str, phrases: Sequence[Phrase]) -> tuple[str, ...]:
+        """Return a text in pieces. Every second piece is a match."""
+        try:
+            self._connection.execute("insert into scratch values (?)", (text,))
+            row = self._connection.execute(
+                "select highlight(scratch, 0, char(1), char(1)) from scratch(?)",
+                (_expression(phrases),),
+            ).fetchone()
+            return tuple(row[0].split("\1")) if row else (text,)
+        finally:
+            self._connection.rollback()
 
     def stem(self, words: Sequence[str]) -> Phrase:
         """Return the stem of each word. SQLite exposes its stemmer only through a table."""

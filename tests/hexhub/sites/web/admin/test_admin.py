@@ -27,20 +27,20 @@ PAGES = (
     "/admin/users",
     "/admin/organizations",
     "/admin/keys",
-    "/admin/identity",
+    "/admin/sso",
     "/admin/repositories",
     "/admin/packages",
     "/admin/names",
     "/admin/upstream",
-    "/admin/kept",
+    "/admin/cached-packages",
     "/admin/rules",
     "/admin/secrets",
     "/admin/cluster",
     "/admin/storage",
     "/admin/backups",
     "/admin/jobs",
-    "/admin/notice",
-    "/admin/mails",
+    "/admin/announcement",
+    "/admin/outgoing-email",
     "/admin/audit",
     "/admin/downloads",
 )
@@ -51,8 +51,8 @@ CHANGES = (
     "/admin/organizations",
     "/admin/organizations/acme/members",
     "/admin/keys/revoke",
-    "/admin/identity/groups",
-    "/admin/identity/groups/remove",
+    "/admin/sso/groups",
+    "/admin/sso/groups/remove",
     "/admin/packages/hexpm/x/remove",
     "/admin/rules/new",
     "/admin/repositories/quota",
@@ -60,19 +60,19 @@ CHANGES = (
     "/admin/secrets/scan",
     "/admin/names/allow",
     "/admin/names/reserve",
-    "/admin/notice",
+    "/admin/announcement",
     "/admin/upstream",
     "/admin/upstream/test",
-    "/admin/kept/refresh",
-    "/admin/kept/evict",
-    "/admin/kept/x/forget",
+    "/admin/cached-packages/refresh",
+    "/admin/cached-packages/evict",
+    "/admin/cached-packages/x/forget",
     "/admin/storage/test",
     "/admin/storage/count",
     "/admin/backups/new",
     "/admin/backups/verify",
     "/admin/backups/download",
     "/admin/jobs/x/stop",
-    "/admin/mails/again",
+    "/admin/outgoing-email/again",
 )
 
 
@@ -234,14 +234,18 @@ async def test_a_rule_keeps_what_was_typed_and_blocks_everything_only_when_confi
 
 
 async def test_a_notice_is_on_every_page_and_in_every_client(hub: TestHub, root: Browser) -> None:
-    await root.send("/admin/notice", "/admin/notice", text="Down <on> Sunday", level="warn")
+    await root.send(
+        "/admin/announcement", "/admin/announcement", text="Down <on> Sunday", level="warn"
+    )
     page = (await Browser(hub).get("/")).text
     assert "Down &lt;on&gt; Sunday" in page
     response = await hub.nobody.get("/api/packages", Accept="application/json")
     assert "Sunday" in response.headers["X-Hex-Message"]
-    rejected = await root.send("/admin/notice", "/admin/notice", text='a "quote"', level="warn")
+    rejected = await root.send(
+        "/admin/announcement", "/admin/announcement", text='a "quote"', level="warn"
+    )
     assert rejected.status == 422
-    await root.send("/admin/notice", "/admin/notice/clear")
+    await root.send("/admin/announcement", "/admin/announcement/clear")
     assert "Sunday" not in (await Browser(hub).get("/")).text
 
 
@@ -373,14 +377,14 @@ async def test_a_failed_email_can_be_retried(hub: TestHub, root: Browser) -> Non
         )
 
     await hub.hub.store.transact(give_up, "lost@example.org")
-    listed = await root.get("/admin/mails?state=given+up")
+    listed = await root.get("/admin/outgoing-email?state=given+up")
     assert "no such mailbox" in listed.text
-    sent = await root.submit(listed, "/admin/mails/again")
+    sent = await root.submit(listed, "/admin/outgoing-email/again")
     assert sent.status == 303
     with hub.hub.store.view() as view:
         (mail,) = [each for each in view.scan(Mail) if each.to == "lost@example.org"]
     assert mail.due is not None
-    assert (await root.post("/admin/mails/again", {"csrf": "x"})).status == 403
+    assert (await root.post("/admin/outgoing-email/again", {"csrf": "x"})).status == 403
 
 
 async def test_reauthentication_returns_to_the_page_of_the_form(

@@ -59,7 +59,9 @@ async def test_mirror_settings_apply_on_every_node(two: tuple[Browser, Browser])
 async def test_rules_and_notices_apply_on_every_node(two: tuple[Browser, Browser]) -> None:
     here, there = two
     await here.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="left_*")
-    await here.send("/admin/notice", "/admin/notice", text="Down on Sunday", level="warn")
+    await here.send(
+        "/admin/announcement", "/admin/announcement", text="Down on Sunday", level="warn"
+    )
     await there.hub.hub.store.barrier()
     response = await there.get("/admin/rules?repository=hexpm&name=left_pad&version=1.0.0")
     assert "left_pad 1.0.0 is blocked" in response.text

@@ -6,12 +6,13 @@ import re
 
 import pytest
 
+from hexhub.domain.accounts import first_run_tokens
 from hexhub.domain.catalog import quotas
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import Quota
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.packages import package
+from tests.hexhub.packages import docs, package
 from tests.support.polling import eventually
 
 PASSWORD = "a good password"
@@ -39,10 +40,11 @@ async def test_a_single_node_shows_no_raft_terms(hub):
 
 async def test_a_new_hub_lists_its_setup_steps(hub):
     assert await steps(await administrator(hub)) == [
+        "Create an organization",
+        "Set up your tools",
+        "Invite your team",
         "HEXHUB_URL",
         "HEXHUB_BACKUP_DIR",
-        "Create an organization",
-        "Add users",
     ]
 
 
@@ -67,7 +69,8 @@ async def test_the_checklist_disappears_with_its_last_step(tmp_path):
         hexhub_backup_passphrase="a long enough passphrase",
     ) as hub:
         root = await administrator(hub)
-        await hub.organization("acme", await hub.user("mara"))
+        await hub.organization("acme", mara := await hub.user("mara"))
+        await mara.publish(package("oak"), repository="acme")
         assert await steps(root) == ["Create the first backup"]
         await root.send("/admin/backups", "/admin/backups/new")
 
@@ -100,3 +103,45 @@ async def test_the_cache_limit_has_a_unit(hub):
         await root.send(path, path, quota=typed)
         assert (await root.get(path)).form(path).fields["quota"] == shown
     assert (await root.send(path, path, wait="1K")).status == 422
+
+
+@pytest.mark.parametrize("has_fields", [True, False])
+async def test_the_first_run_form_creates_a_private_organization(hub, has_fields):
+    token = first_run_tokens.issue(
+        hub.hub.keys.hashing_key, hub.hub.node.status().cluster, hub.hub.now()
+    )
+    root, account = (
+        Browser(hub),
+        {"username": "root", "email": "r@example.org", "password": PASSWORD},
+    )
+    if has_fields:
+        link = f"/first-run?token={token}"
+        refused = await root.send(link, "/first-run", **account, organization="root")
+        assert (refused.status, "already been taken" in refused.text) == (422, True)
+        await root.submit(refused, "/first-run", password=PASSWORD, organization=" Acme ")
+    else:
+        await root.post("/first-run", account | {"token": token})
+
+    assert ("Create an organization" in await steps(root)) != has_fields
+    assert ("/orgs/acme/invitations" in (await root.get("/admin")).text) == has_fields
+    published = await (await hub.user("mara")).publish(package("oak"))
+    assert published.status == (422 if has_fields else 201)
+
+
+async def test_pages_count_todays_downloads_and_the_size_of_docs(hub, mara):
+    root, archive = await administrator(hub), docs()
+    await mara.publish(package("oak"))
+    await mara.post("/api/packages/oak/releases/1.0.0/docs", archive)
+    for count in (2, 4):
+        for _ in range(2):
+            await hub.nobody.get("/tarballs/oak-1.0.0.tar")
+        await hub.hub.counters.flush()
+        assert f"{count} downloads" in (await root.get("/packages")).text
+        assert f'"number">{count}<' in (await root.get("/admin/packages")).text
+        page = (await root.get("/packages/oak")).text
+        assert (page.count(f"<dd>{count}</dd>"), ">public</span>" in page) == (3, True)
+    assert (await mara.get("/api/packages/oak")).value["downloads"] == {}
+    assert f">{len(archive)} bytes<" in (await root.get("/admin/storage")).text
+    assert "No cache savings or refusals in this period." in (await root.get("/admin")).text
+    hub.clock.advance(86_400)
+    assert "4 downloads" in (await root.get("/packages")).text

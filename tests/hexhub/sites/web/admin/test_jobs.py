@@ -100,23 +100,27 @@ async def _three_cached_packages(place: AdminSite) -> None:
 
 
 async def test_cached_files_are_listed_by_package_and_version(place: AdminSite) -> None:
-    listed = (await place.root.get("/admin/kept")).text
-    assert all(f"/admin/kept/{name}" in listed for name in ("elm", "fir", "oak"))
-    found = (await place.root.get("/admin/kept?q=el")).text
-    assert "/admin/kept/elm" in found
-    assert "/admin/kept/oak" not in found
-    shown = (await place.root.get("/admin/kept/elm")).text
+    listed = (await place.root.get("/admin/cached-packages")).text
+    assert all(f"/admin/cached-packages/{name}" in listed for name in ("elm", "fir", "oak"))
+    found = (await place.root.get("/admin/cached-packages?q=el")).text
+    assert "/admin/cached-packages/elm" in found
+    assert "/admin/cached-packages/oak" not in found
+    shown = (await place.root.get("/admin/cached-packages/elm")).text
     assert "1.0.0" in shown
     assert "packages/elm" in shown
-    assert (await place.root.get("/admin/kept/nothing")).status == 404
+    assert (await place.root.get("/admin/cached-packages/nothing")).status == 404
 
 
 async def test_a_background_job_evicts_selected_packages(place: AdminSite) -> None:
-    begun = await place.press("/admin/kept", "/admin/kept/refresh")
+    begun = await place.press("/admin/cached-packages", "/admin/cached-packages/refresh")
     assert begun.status == 422  # nothing was ticked
-    token = (await place.root.get("/admin/kept")).form("/admin/kept/refresh").fields["csrf"]
+    token = (
+        (await place.root.get("/admin/cached-packages"))
+        .form("/admin/cached-packages/refresh")
+        .fields["csrf"]
+    )
     sent = await place.root.post(
-        "/admin/kept/evict", {"csrf": token, "package:elm": "on", "package:oak": "on"}
+        "/admin/cached-packages/evict", {"csrf": token, "package:elm": "on", "package:oak": "on"}
     )
     page = await place.wait_for_job(Page(sent.location, sent.answer))
     assert "2 of 2 packages" in page.text
@@ -127,18 +131,24 @@ async def test_a_background_job_evicts_selected_packages(place: AdminSite) -> No
 
 
 async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: AdminSite) -> None:
-    refreshed = await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
+    refreshed = await place.press(
+        "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="elm"
+    )
     page = await place.wait_for_job(refreshed)
     assert "1 of 1 package" in page.text
     assert "none changed" in page.text
     await place.pair.publish("elm", "1.1.0")
     again = await place.wait_for_job(
-        await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
+        await place.press(
+            "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="elm"
+        )
     )
     assert "elm: changed upstream" in again.text
     await place.press("/admin/upstream", "/admin/upstream", paused="on")
     failed = await place.wait_for_job(
-        await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="fir")
+        await place.press(
+            "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="fir"
+        )
     )
     assert "1 failure" in failed.text
     assert "the upstream request failed" in failed.text
@@ -146,7 +156,9 @@ async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: Admi
 
 
 async def test_one_cached_version_is_evicted_immediately(place: AdminSite) -> None:
-    sent = await place.root.send("/admin/kept/fir", "/admin/kept/fir/forget", version="1.0.0")
+    sent = await place.root.send(
+        "/admin/cached-packages/fir", "/admin/cached-packages/fir/forget", version="1.0.0"
+    )
     assert sent.status == 303
     assert "tarballs/fir-1.0.0.tar" not in place.kept()
     assert "packages/fir" in place.kept()
@@ -162,8 +174,10 @@ async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: AdminS
     assert (
         await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     ).status == 201
-    assert "shadowed by a local package" in (await place.root.get("/admin/kept")).text
-    assert "hexpm/oak is published here" in (await place.root.get("/admin/kept/oak")).text
+    assert "shadowed by a local package" in (await place.root.get("/admin/cached-packages")).text
+    assert (
+        "hexpm/oak is published here" in (await place.root.get("/admin/cached-packages/oak")).text
+    )
     taken = await place.press(
         "/admin/packages/hexpm/oak",
         "/admin/packages/hexpm/oak/remove",

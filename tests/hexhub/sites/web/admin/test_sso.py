@@ -12,7 +12,7 @@ from tests.hexhub.browser import Browser
 from tests.support import provider as providers
 
 PASSWORD = "a good password"
-GROUPS, REMOVE = "/admin/identity/groups", "/admin/identity/groups/remove"
+GROUPS, REMOVE = "/admin/sso/groups", "/admin/sso/groups/remove"
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def rows(hub, record):
 
 
 async def test_the_sso_page_shows_settings_without_the_client_secret(hub, acme, root):
-    page = await root.get("/admin/identity")
+    page = await root.get("/admin/sso")
     assert page.status == 200
     for shown in (
         acme.url,
@@ -72,22 +72,22 @@ async def test_a_group_is_mapped_and_removed(hub, acme, root):
             return organizations.role_of(view, "acme", "mara")
 
     typed = {"group": "developers", "organization": "acme", "role": "write"}
-    page = await root.send("/admin/identity", GROUPS, **typed)
-    assert (page.status, page.location) == (303, "/admin/identity")
+    page = await root.send("/admin/sso", GROUPS, **typed)
+    assert (page.status, page.location) == (303, "/admin/sso")
     assert role() == "write"
-    page = await root.send("/admin/identity", GROUPS, **(typed | {"organization": ""}))
+    page = await root.send("/admin/sso", GROUPS, **(typed | {"organization": ""}))
     assert page.status == 422
     assert "Must be admin for a mapping without an organization." in page.text
-    page = await root.send("/admin/identity", GROUPS, **(typed | {"group": " "}))
+    page = await root.send("/admin/sso", GROUPS, **(typed | {"group": " "}))
     assert "Fill in this field." in page.text
-    await root.send("/admin/identity", REMOVE)
+    await root.send("/admin/sso", REMOVE)
     assert role() is None
     assert rows(hub, GroupMapping) == []
 
 
 async def test_a_trial_sign_in_shows_claims_and_roles_without_changing_data(hub, acme, root):
     typed = {"group": "developers", "organization": "acme", "role": "write"}
-    await root.send("/admin/identity", GROUPS, **typed)
+    await root.send("/admin/sso", GROUPS, **typed)
     sessions = len(rows(hub, Session))
     with structlog.testing.capture_logs() as lines:
         page = await visit(root, acme, "/login/sso?trial")
@@ -129,7 +129,7 @@ async def test_a_test_that_fails_names_the_cause(hub, acme, root):
     assert page.status == 401
     assert "Acme rejected this hub&#39;s client credentials" in page.text
     assert page.text.count("HEXHUB_OIDC_CLIENT_SECRET") >= 3
-    page = await root.get("/admin/identity")
+    page = await root.get("/admin/sso")
     assert "the provider rejected HEXHUB_OIDC_CLIENT_ID" in page.text
 
 
@@ -148,7 +148,7 @@ async def test_without_a_provider_groups_of_scim_can_be_mapped(tmp_path):
         await hub.user("root", password=PASSWORD, admin=True)
         browser = Browser(hub)
         await browser.sign_in("root", PASSWORD)
-        page = await browser.get("/admin/identity")
+        page = await browser.get("/admin/sso")
         assert "SSO is not configured" in page.text
         assert "/login/sso/callback" in page.text
         page = await browser.submit(page, GROUPS, group="ops", role="admin")

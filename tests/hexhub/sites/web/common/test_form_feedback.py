@@ -109,9 +109,9 @@ async def test_own_administrator_mapping_is_not_removed_without_a_warning(hub, b
     role = GroupRole(
         organization="", username="mara", role="admin", groups=("ops",), counts="admin"
     )
-    await post(browser, "/admin/identity/groups", group="ops", role="admin")
+    await post(browser, "/admin/sso/groups", group="ops", role="admin")
     await hub.hub.store.transact(lambda tx: tx.put(role))
-    page = await post(browser, "/admin/identity/groups/remove", group="ops", right="admin")
+    page = await post(browser, "/admin/sso/groups/remove", group="ops", right="admin")
     assert "only through the group ops" in page.text
 
 
@@ -156,14 +156,14 @@ def test_publisher_values_that_can_never_match_are_detected(kind, source, workfl
 
 async def test_undeliverable_webhook_is_rejected(hub, browser):
     for url in (hub.url, hub.url.replace("127.0.0.1", "localhost")):
-        page = await post(browser, "/orgs/acme/hooks", url=url)
+        page = await post(browser, "/orgs/acme/webhooks", url=url)
         assert (page.status, "HEXHUB_HOOK_HOSTS" in page.text) == (422, True)
     object.__setattr__(hub.hub, "offline", True)
-    assert "This hub is offline" in (await post(browser, "/admin/hooks", url=hub.url)).text
+    assert "This hub is offline" in (await post(browser, "/admin/webhooks", url=hub.url)).text
     with hub.hub.store.view() as view:
         assert view.count(Hook) == 0
     object.__setattr__(hub.hub, "webhook_hosts", frozenset({"127.0.0.1"}))
-    assert (await post(browser, "/orgs/acme/hooks", url=hub.url)).status == 200
+    assert (await post(browser, "/orgs/acme/webhooks", url=hub.url)).status == 200
 
 
 async def test_pending_release_is_shown_to_maintainers_only(hub, mara, browser):

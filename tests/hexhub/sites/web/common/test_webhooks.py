@@ -25,7 +25,9 @@ async def hub_with_people(hub: TestHub) -> TestHub:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("who", "base"), [("mara", "/orgs/acme/hooks"), ("root", "/admin/hooks")])
+@pytest.mark.parametrize(
+    ("who", "base"), [("mara", "/orgs/acme/webhooks"), ("root", "/admin/webhooks")]
+)
 async def test_the_form_creates_and_validates_a_chat_webhook(
     hub_with_people: TestHub, who: str, base: str
 ) -> None:
@@ -61,7 +63,7 @@ async def test_the_form_creates_and_validates_a_chat_webhook(
 async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
     hub_with_people: TestHub,
 ) -> None:
-    hub, base = hub_with_people, "/admin/hooks"
+    hub, base = hub_with_people, "/admin/webhooks"
     browser = Browser(hub)
     await browser.sign_in("root", PASSWORD)
     async with receiver() as inbox, sending(hub):
@@ -91,5 +93,5 @@ async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
 async def test_non_administrators_cannot_open_webhook_pages(hub_with_people: TestHub) -> None:
     browser = Browser(hub_with_people)
     await browser.sign_in("tomas", PASSWORD)
-    assert (await browser.get("/orgs/acme/hooks")).status == 403
-    assert (await browser.get("/admin/hooks")).status == 404
+    assert (await browser.get("/orgs/acme/webhooks")).status == 403
+    assert (await browser.get("/admin/webhooks")).status == 404

@@ -207,7 +207,7 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
 
     pages = {"upgrade": page("upgrade", "Upgrade to 0.4.0"), "disk": page("disk", "Limit a b c d")}
     pages |= {name: [Item(name, name, name, "Other text.")] for name in "xyz"}
-    hits = Searcher(pages, vocabulary.load(), {}).search("quota")
+    hits = Searcher(pages, vocabulary.load(), {}, {}).search("quota")
     assert [hit.ref for hit in hits] == ["disk#a", "upgrade#a"]
 
 

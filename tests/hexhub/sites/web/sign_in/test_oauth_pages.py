@@ -48,9 +48,9 @@ async def _consent(browser: Browser, requested: dict[str, str]) -> Page:
     """The page that asks, reached as `mix hex.user auth` opens it."""
     address = urlsplit(requested["verification_uri_complete"])
     page = await browser.open(f"{address.path}?{address.query}")
-    found = await browser.submit(page, "/oauth/device")
-    assert found.status == 303, found.text
-    return await browser.get(found.location)
+    assert requested["user_code"] in page.text.replace("-", "")
+    assert "If someone sent you this link" in " ".join(page.text.split())
+    return page
 
 
 async def test_approving_a_device_issues_its_tokens(hub: TestHub, browser: Browser) -> None:

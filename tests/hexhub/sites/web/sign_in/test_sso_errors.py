@@ -105,5 +105,5 @@ async def test_each_sso_failure_is_explained_to_the_user_and_the_administrator(
     await hub.user("root", password=PASSWORD, admin=True)
     root = Browser(hub)
     await root.sign_in("root", PASSWORD)
-    shown = (await root.get("/admin/identity")).text.partition("Recent sign-in failures")[2]
+    shown = (await root.get("/admin/sso")).text.partition("Recent sign-in failures")[2]
     assert cause in shown

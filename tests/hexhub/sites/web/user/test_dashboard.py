@@ -47,7 +47,7 @@ PAGES = [
     "/dashboard",
     "/dashboard/password",
     "/dashboard/emails",
-    "/dashboard/mails",
+    "/dashboard/notifications",
     "/dashboard/sessions",
     "/dashboard/keys",
     "/dashboard/audit",

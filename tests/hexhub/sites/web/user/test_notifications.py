@@ -59,16 +59,16 @@ async def test_the_notifications_page_saves_muted_emails(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
-    page = await browser.get("/dashboard/mails")
-    assert page.form("/dashboard/mails").fields.keys() == {
+    page = await browser.get("/dashboard/notifications")
+    assert page.form("/dashboard/notifications").fields.keys() == {
         "csrf",
         *(f"mail:{name}" for name in MAILS),
     }
 
-    await browser.submit(page, "/dashboard/mails", "mail:advisory", "mail:hook_off")
+    await browser.submit(page, "/dashboard/notifications", "mail:advisory", "mail:hook_off")
 
     assert muted(hub) == ("advisory", "hook_off")
-    again = (await browser.get("/dashboard/mails")).form("/dashboard/mails").fields
+    again = (await browser.get("/dashboard/notifications")).form("/dashboard/notifications").fields
     assert "mail:advisory" not in again
     assert "mail:key_expiring" in again
 
@@ -80,7 +80,7 @@ async def test_one_click_unsubscribe_mutes_a_notification(
     await mara.publish(package("acorn"))
     await sending.hub.sender.send_due()
     (message,) = (each for each in mailbox.messages if "acorn" in str(each["Subject"]))
-    assert f"{URL}/dashboard/mails" in message.get_body(("plain",)).get_content()  # type: ignore[union-attr]
+    assert f"{URL}/dashboard/notifications" in message.get_body(("plain",)).get_content()  # type: ignore[union-attr]
     assert message["List-Unsubscribe-Post"] == "List-Unsubscribe=One-Click"
     found = re.fullmatch(rf"<{URL}(/mails/off\?\S+)>", message["List-Unsubscribe"])
     assert found is not None, "the header is written so that programs read it"
