@@ -45,7 +45,8 @@ def test_the_demo_matches_the_readme_and_mix_compiles_its_packages(tmp_path, mac
         try:
             printed = ""
             while "Ctrl-C" not in printed:
-                assert (line := process.stdout.readline()), process.stderr.read()
+                line = process.stdout.readline()
+                assert line, process.stderr.read()
                 printed += line
             url, password = re.search(r"(http\S+)/login as demo, password (\w+)", printed).groups()
             body = '{"name": "mix", "permissions": [{"domain": "repositories"}]}'

@@ -45,7 +45,7 @@ def copy(page, label):
 
 
 def copy_from_setup(page, label):
-    page.goto("/setup")
+    page.goto("/setup/plain" if label.startswith("Plain") else "/setup")
     return copy(page, label)
 
 
@@ -60,7 +60,6 @@ def create_administrator(hub, page, name):
 
 def create_organization(page):
     """Start from the checklist that the first run opens."""
-    submit(page, "Allow private packages only")
     page.get_by_role("link", name="Create an organization").click()
     submit(page, "Create organization", name="acme")
 
@@ -95,7 +94,6 @@ def create_ci_key(page):
 def authorize_device(page, link, *, enroll=False):
     """With `enroll`, return the authenticator app that the page has set up."""
     page.goto(link)
-    submit(page, "Continue")
     app = None
     if enroll:
         submit(page, "Set up two-factor authentication")
@@ -144,7 +142,8 @@ def set_up_plain_laptop(hub, page, laptop):
     """Generate a key on the page, run its commands, and add the publish guard to the project."""
     laptop.run(f"HEX_MIRROR={hub.url} mix local.hex --force")
     trust_upstream(hub, laptop)
-    page.goto("/setup")
+    page.goto("/setup#plain-setup")  # the released anchor
+    page.wait_for_url("**/setup/plain*")
     submit(page, "Generate API key", preset="fetch")
     laptop.run(copy(page, "Plain setup, Laptop: Run once"))
     guard = copy(page, "Plain setup, Publish a package: Prevent publishing")
