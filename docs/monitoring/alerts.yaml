@@ -43,7 +43,7 @@ groups:
         annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/reference/read-replicas.md#disconnected-replicas"}
       - alert: HexHubErrors
         expr: >-
-          sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub",status=~"5.."}[5m]))
+          sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub",route!~"/health.*",status=~"5.."}[5m]))
           / sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
@@ -169,7 +169,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The {{ $labels.work }} check fails on {{ $labels.member }}: run hexhub doctor"}
       - alert: HexHubProblem
-        expr: max by (namespace, hub, check, member) (hexhub_findings{job="hexhub",level="bad"}) > 0
+        expr: max by (namespace, hub, check, member) (hexhub_conditions{job="hexhub",impact="problem"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "The {{ $labels.check }} check reports a problem: open /admin, or run hexhub doctor"}

@@ -18,13 +18,13 @@ from hexhub.cli.framework.global_options import add_global_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.errors import CannotStart
 
-MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "init": "config init"}
+MEANT = {"start": "serve", "run": "serve", "up": "serve", "init": "config init"}
 """Suggestions for commands that other tools have, which a spelling match would not find."""
 
 
 COMMON_EXAMPLES = (
     ("hexhub serve", "Run a node."),
-    ("hexhub doctor", "Find problems."),
+    ("hexhub status", "Check for problems."),
     ("hexhub org create acme --admin mara", "Add a private repository."),
     ("hexhub key create ci --org acme --preset fetch", "Create a key for CI."),
     ("hexhub package show acme/core", "Inspect a package."),

@@ -22,14 +22,14 @@ from hexhub.cli.diagnostics import (
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.cluster_state import read_state
-from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.diagnostics.finding_text import address_fix, describe_condition, describe_finding
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.findings import conditions
 from hexhub.findings.backups import NOT_SCHEDULED
 from hexhub.findings.finding import Finding
 from hexhub.findings.upgrade import ACTIONS
 
-LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 MACHINE_CHECKS = (
     "settings, disk, file limit, sandbox, key files, certificate, DNS, bucket, SMTP, upstream"
 )
@@ -86,21 +86,22 @@ def doctor(context: click.Context, as_json: bool) -> None:
     if context.invoked_subcommand is not None:
         return
     options: Options = context.obj
-    listed = [_address_fix(options, each) for each in run_checks(options)]
+    listed = [address_fix(options, each) for each in run_checks(options)]
     # Scripts rely on `findings` and the exit code to describe the addressed node.
     found = [each for each in listed if each.is_local]
     others = [each for each in listed if not each.is_local]
-    lines = [_finding_text(each) for each in _merge_passed(found) if not each.action]
+    shown = [each for each in listed if not (each.action and each.is_local)]
+    urgent = [each for each in conditions.group(shown) if each.impact != "note"]
+    grouped = {each for condition in urgent for each in (*condition.findings, *condition.related)}
+    lines = [describe_finding(each) for each in _merge_passed(shown) if each not in grouped]
     actions = []
     for name, findings in checks_upgrade.list_outstanding(found).items():
         action = ACTIONS[name]
         lines.append(f"\nUpgrade to {action.release}: {action.title} ({name})")
-        lines += map(_finding_text, findings)
+        lines += map(describe_finding, findings)
         summary = {"id": name, "release": action.release, "title": action.title}
         actions.append({**summary, "findings": list(map(_finding_json, findings))})
-    for members in sorted({each.members for each in others}):
-        lines.append(f"\nOn {', '.join(members)}:")
-        lines += (_finding_text(each) for each in others if each.members == members)
+    lines += (describe_condition(options, each) for each in urgent)
     value = {
         "at": now().isoformat(),
         "findings": list(map(_finding_json, found)),
@@ -113,14 +114,6 @@ def doctor(context: click.Context, as_json: bool) -> None:
     show(value, as_json, "\n".join(lines))
     if has_failed:
         raise Failed(f"some checks failed on {node}", ExitCode.FAILURE)
-
-
-def _address_fix(options: Options, finding: Finding) -> Finding:
-    """Make the suggested commands address this hub, and the member that has the problem."""
-    if options.is_remote and not finding.is_local:
-        options = replace(options, node=finding.members[0])
-    with click.Context(doctor, obj=options):
-        return replace(finding, fix=with_hub(finding.fix))
 
 
 def _node_name(options: Options) -> str:
@@ -146,13 +139,6 @@ def _summarize(found: list[Finding], node: str) -> str:
     if notes := sum(each.level == "note" for each in found):
         return f"No check failed on {node}. Read the {'note' if notes == 1 else f'{notes} notes'} above."
     return f"All checks passed on {node}."
-
-
-def _finding_text(finding: Finding) -> str:
-    fix = f"\n      fix: {finding.fix}" if finding.fix and finding.level != "ok" else ""
-    is_common = finding.is_local and len(finding.members) > 1
-    members = f" (on {', '.join(finding.members)})" if is_common else ""
-    return f"{LEVELS[finding.level]}  {finding.check}: {finding.message}{members}{fix}"
 
 
 def _finding_json(finding: Finding) -> dict[str, object]:

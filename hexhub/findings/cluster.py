@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
@@ -16,17 +17,32 @@ SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
 SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
 REFUSED = "see docs/operations/cluster.md#error-messages"
 REACH = (
-    "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
-    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES. "
+    "start it, or check HEXHUB_CLUSTER_PORT, HEXHUB_CLUSTER_ADVERTISE and the network between the nodes. "
+    "If the nodes' addresses have changed, list the new ones in HEXHUB_CLUSTER_NODES. "
     "If it is lost, see docs/operations/cluster-recovery.md#replace-a-node"
 )
 PROBES_S = 25.0
 """How long to wait for the members' probes. Long enough for one that hangs twice."""
 LOGINS = {
-    "email": ("mail", "email cannot be sent", "check SMTP_URL and the mail server"),
+    "email": ("mail", "email cannot be sent", "check HEXHUB_SMTP_URL and the mail server"),
     "sso": ("sso", "users cannot sign in", "check the HEXHUB_OIDC_ settings and the provider"),
 }
 """The ID, effect and next step if no voter can do this work."""
+WORK_CAUSES = {
+    "replication": "replication",
+    "write": "disk_full",
+    "storage": "storage",
+    "backup": "backups",
+    "email": "mail",
+    "sso": "sign_in",
+}
+REFUSAL = re.compile(r"the upstream returned status (40[1-47]|410|451)|a web page was returned")
+"""Matches the result of a probe for a file that the upstream is known to have."""
+UNBLOCK = (
+    "allow the upstream in your proxy or web filter, or check HEXHUB_UPSTREAM_AUTH_KEY. "
+    "If the block is intended, set HEXHUB_OFFLINE=true"
+)
+REPLACE = "if it has lost its data, see docs/operations/cluster-recovery.md#replace-a-dead-node"
 
 
 def check_membership(state: dict[str, Any]) -> Iterator[Finding]:
@@ -36,7 +52,10 @@ def check_membership(state: dict[str, Any]) -> Iterator[Finding]:
     elif state.get("state") == "copy":
         yield Finding("membership", "note", state["state_reason"], state["next_step"])
     elif state.get("drained"):
-        yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
+        cause = f"drained:{state['node']}"
+        yield Finding(
+            "membership", "note", "this node is drained", "hexhub cluster undrain", cause=cause
+        )
     yield from identity_findings(state)
     if state.get("replica"):
         yield _replica(state)
@@ -59,9 +78,12 @@ def check_cluster(state: dict[str, Any]) -> Iterator[Finding]:
         if each["work"] in LOGINS and not each["isolated"]:
             about, effect, fix = LOGINS[each["work"]]
             message = for_terminal(f"{effect}: {each['problem']}")
-            yield Finding(about, "bad", message, fix, members=finding.members)
-        else:
-            yield finding
+            yield Finding(about, "bad", message, fix, members=finding.members, cause=finding.cause)
+            continue
+        if finding.cause == "upstream_refuses":  # no circuit opens, and waiting does not help
+            message, fix = for_terminal(each["problem"]), UNBLOCK
+            yield replace(finding, about="upstream", level="bad", message=message, fix=fix)
+        yield finding
     for name in state.get("unchecked_members", ()):
         problem, fix = "its dependencies were not checked in time", f"run `hexhub doctor` on {name}"
         yield Finding(f"member {name}", "note", problem, fix, members=(name,), is_unchecked=True)
@@ -75,8 +97,40 @@ def problem_findings(state: dict[str, Any]) -> Iterator[Finding]:
             message += " (other voters do this work)"
         level = "bad" if each["isolated"] else "note"
         yield Finding(
-            f"member {each['member']}", level, message, each["fix"], members=(each["member"],)
+            f"member {each['member']}",
+            level,
+            message,
+            each["fix"],
+            members=(each["member"],),
+            cause=_cause_of(each),
         )
+
+
+def _cause_of(failure: dict[str, Any]) -> str:
+    work, _, vendor = failure["work"].partition("/")
+    if failure["isolated"] and work in ("upstream", *LOGINS):
+        return "member"
+    if work != "upstream":
+        return WORK_CAUSES.get(work, "member")
+    is_refusal = REFUSAL.match(failure["problem"])
+    if vendor:
+        return f"vendor_outage:{vendor}"
+    return "upstream_refuses" if is_refusal else "upstream_outage"
+
+
+def describe_cluster(state: dict[str, Any]) -> str:
+    """Summarize the members and the failures that they tolerate."""
+    voters = [each for each in state["members"] if not each["replica"]]
+    if state["state"] in ("unjoined", "superseded"):
+        return f"{state['node']} is not part of the live hub."
+    if len(state["members"]) == 1 and voters:
+        return f"This hub runs on one node, {state['node']}, and tolerates no failure."
+    counts = f"{sum(each['reachable'] for each in voters)} of {len(voters)} voters are reachable"
+    if not state["quorum"]:
+        return f"{counts}. This node has no quorum, so writes fail."
+    spare = state["tolerated_failures"]
+    failures = f"{spare or 'no'} more voter failure{'s' * (spare != 1)}"
+    return f"{counts}, and {state['leader']} leads. The cluster tolerates {failures}."
 
 
 def _replica(state: dict[str, Any]) -> Finding:
@@ -93,7 +147,8 @@ def _versions(members: list[dict[str, Any]]) -> Finding:
     if len(versions) == 1:
         return Finding("versions", "ok", listed)
     action = "mixed_versions" if len(versions - {""}) > 1 else ""
-    return Finding("versions", "note", listed, "run the same version on every member", action)
+    fix, cause = "run the same version on every member", "" if action else "unverified"
+    return Finding("versions", "note", listed, fix, action, cause=cause)
 
 
 def check_members(state: dict[str, Any]) -> Iterator[Finding]:
@@ -112,12 +167,16 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
         elif member.get("replica"):
             result = "note", "read replica, unreachable; the quorum is unaffected", REACH
         elif refusal := refused.pop(member["address"], None):
-            result = "bad", f"handshake failed: {refusal}", REFUSED
+            is_empty = "not part of a cluster yet" in refusal
+            result = "bad", f"handshake failed: {refusal}", REPLACE if is_empty else REFUSED
         else:
             result = "bad", f"unreachable from {state['node']}", REACH
-        yield Finding(f"member {name}", *result, members=(name,))
+        cause = "replica_unreachable" if member.get("replica") else "unreachable"
+        yield Finding(f"member {name}", *result, members=(name,), cause=cause)
     for address, why in refused.items():
-        yield Finding(f"node at {address}", "bad", f"handshake failed: {why}", REFUSED)
+        yield Finding(
+            f"node at {address}", "bad", f"handshake failed: {why}", REFUSED, cause="rejected_peer"
+        )
 
 
 def check_clocks(offsets: dict[str, float | None]) -> Iterator[Finding]:

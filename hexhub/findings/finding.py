@@ -29,6 +29,10 @@ class Finding:
     is_local: bool = True
     """False if it comes only from the reports of other members."""
     checked_at: datetime | None = None
+    cause: str = ""
+    """`KEY` or `KEY:NAME` in `causes.toml`, if the ID does not imply it. Since 0.9.0."""
+    is_summary: bool = False
+    """Whether another finding of its cause usually has a better next step."""
 
     @property
     def check(self) -> str:
@@ -58,6 +62,8 @@ class Finding:
             "unchecked": self.is_unchecked,
             "local": self.is_local,
             "checked_at": self.checked_at,
+            "cause": self.cause,
+            "summary": self.is_summary,
         }
 
     @classmethod
@@ -73,6 +79,8 @@ class Finding:
             is_unchecked=value["unchecked"],
             is_local=value["local"],
             checked_at=value["checked_at"] and datetime.fromisoformat(value["checked_at"]),
+            cause=value.get("cause", ""),
+            is_summary=value.get("summary", False),
         )
 
 
@@ -85,7 +93,7 @@ def merge_identical(findings: Iterable[Finding]) -> list[Finding]:
     """List a finding that several members have once, with all their names."""
     merged: dict[tuple[str, ...], Finding] = {}
     for each in findings:
-        key = each.about, each.level, each.message, each.fix
+        key = each.about, each.level, each.message, each.fix, each.cause
         first = merged.get(key, each)
         merged[key] = replace(first, members=tuple(sorted({*first.members, *each.members})))
     return list(merged.values())

@@ -34,7 +34,7 @@ def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:
     for name in state.get("conflicts", ()):
         yield Finding("history", "bad", f"{name} and this node have conflicting histories", MANUAL)
     if reason := state.get("rejoin_refusal"):
-        fix = "stop the node that has its name, or empty DATA_DIR and join under another NODE_NAME"
+        fix = "stop the node that has its name, or empty HEXHUB_DATA_DIR and join under another HEXHUB_NODE_NAME"
         yield Finding("replica", "bad", f"this replica cannot rejoin: {reason}", fix)
     for folder, reason in state.get("set_aside", {}).items():
         problem = f"this node replaced its tables, because {reason}"

@@ -19,13 +19,17 @@ def check_upstreams(rows: list[dict[str, Any]]) -> Iterator[Finding]:
         if outcome["status"] == "ok":
             yield Finding(about, "ok", outcome["message"])
         elif outcome["status"] == "skipped":
-            yield Finding(about, "note", outcome["message"])
+            yield Finding(about, "note", outcome["message"], cause="vendor")
         elif outcome["status"] == "unreachable":
-            yield Finding(about, "note", outcome["message"], f"check {row['url']}")
+            yield Finding(
+                about, "note", outcome["message"], f"check {row['url']}", cause="vendor_outage"
+            )
         else:
             option = "--key-file FILE" if outcome["field"] == "key" else "--help"
             message = f"{outcome['message']}; only cached files are served"
-            yield Finding(about, "bad", message, f"hexhub vendor set {name} {option}")
+            yield Finding(
+                about, "bad", message, f"hexhub vendor set {name} {option}", cause="vendor"
+            )
 
 
 def check_trust(reports: list[dict[str, Any]]) -> Iterator[Finding]:

@@ -12,16 +12,21 @@ from datetime import datetime, timedelta
 import msgspec
 
 from hexhub.clock import Clock
+from hexhub.findings import conditions
 from hexhub.findings.backups import NOT_SCHEDULED
 from hexhub.findings.catalog import SOURCES, Check, Cost, Source
 from hexhub.findings.cluster import REACH
 from hexhub.findings.finding import Finding, by_severity, merge_identical, unchecked
+from hexhub.findings.history import History
+from hexhub.findings.vitals import Vitals, VitalsMeter
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import NEVER
 
 SHARED_BYTES_MAX = 16 * 1024
 OUTDATED_S = 120.0
 """A member whose event loop hangs keeps sending its last report."""
+DRAIN_ALLOWANCE_S = 7200.0
+"""As in the alert HexHubNodeOutOfService."""
 SCANNED = {each.about for source in SOURCES if source.cost is Cost.TABLES for each in source.checks}
 
 
@@ -35,6 +40,8 @@ class SharedFindings(msgspec.Struct, frozen=True, kw_only=True):
     """The token of this member's request that all members run their checks."""
     completed: dict[str, str] = {}
     """The last token of each member that this one has completed."""
+    vitals: Vitals | None = None
+    """Since 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +59,38 @@ class Findings:
         self._clock = clock
         self._results: dict[Source, _Result] = {}
         self._overdue_at: dict[str, float] = {}
+        self._drained_at: dict[str, float] = {}
+        self.history = History(clock)
+        self.meter = VitalsMeter(health.node, clock)
+
+    def observe(self) -> None:
+        """Update the history."""
+        self.note_drains()
+        self.history.update(conditions.group(self.current()))
+
+    def note_drains(self) -> None:
+        """A member that stops while it is drained remains in maintenance."""
+        for name, each in self.vitals().items():
+            if each.is_drained:
+                self._drained_at.setdefault(name, self._clock.monotonic())
+            else:
+                self._drained_at.pop(name, None)
+
+    def vitals(self) -> dict[str, Vitals]:
+        """Return the figures of this node and the reachable members."""
+        found = {name: each.vitals for name, each in self.received().items() if each.vitals}
+        return found | {self._health.name: self.meter.read()}
+
+    def _apply_allowance(self, finding: Finding) -> Finding:
+        name = finding.members[0] if finding.members else ""
+        if name not in self._drained_at:
+            return finding
+        is_allowed = self._clock.monotonic() - self._drained_at[name] < DRAIN_ALLOWANCE_S
+        if is_allowed and finding.cause.endswith("unreachable"):
+            return replace(finding, cause=f"drained:{name}")
+        if not is_allowed and finding.cause.startswith("drained:"):
+            return replace(finding, cause=f"drain_overdue:{name}")
+        return finding
 
     def store(self, source: Source, found: dict[Check, list[Finding]], started_at: float) -> None:
         """Store the results of a route's checks, unless a later run has finished first."""
@@ -86,7 +125,7 @@ class Findings:
                 replace(each, message=hidden, fix="") if each.about in SCANNED else each
                 for each in found
             ]
-        return merge_identical(found)
+        return merge_identical(map(self._apply_allowance, found))
 
     def _own(self, *, to_share: bool = False) -> Iterator[Finding]:
         name, now, is_complete = self._health.name, self._clock.monotonic(), True
@@ -117,7 +156,8 @@ class Findings:
                 version = member.version or "unknown"
                 yield _unchecked_member(name, f"it has sent no results (version {version})")
             elif f"member {name}" not in failed:
-                yield replace(_unchecked_member(name, "it is unreachable"), fix=REACH)
+                cause = "replica_unreachable" if member.replica else "unreachable"
+                yield replace(_unchecked_member(name, "it is unreachable"), fix=REACH, cause=cause)
 
     def received(self) -> dict[str, SharedFindings]:
         """Return the other members' current reports, with the findings' times on this clock."""
@@ -149,7 +189,11 @@ class Findings:
                 break
         return msgspec.msgpack.encode(
             SharedFindings(
-                findings=findings, sent_at=self._clock.now(), request=request, completed=completed
+                findings=findings,
+                sent_at=self._clock.now(),
+                request=request,
+                completed=completed,
+                vitals=self.meter.read(),
             )
         )
 

@@ -184,6 +184,7 @@ class CheckRunner:
     def _handle_reports(self, has_health_changed: bool) -> None:
         if has_health_changed:
             self._wake.set()
+        self._findings.note_drains()
         if self._is_serving and self._open_requests():
             self._start(FOR_MEMBERS, self._run_for_members)
 
@@ -201,6 +202,7 @@ class CheckRunner:
             self._health.changed.set()
 
     def _share(self) -> None:
+        self._findings.observe()
         if self._is_serving:
             self._health.share_findings(self._findings.encode(self._request, self._completed))
 

@@ -36,8 +36,8 @@ def settings_findings(state: Mapping[str, Any]) -> Iterator[Finding]:
 
 def _find_possible_new_hubs(state: Mapping[str, Any]) -> Iterator[Finding]:
     fix = (
-        "set CLUSTER_JOIN there to the list of all voters. With "
-        "CLUSTERING_ENABLED, set CLUSTER_EXPECT to the number of voters instead"
+        "set HEXHUB_CLUSTER_JOIN there to the list of all voters. With "
+        "HEXHUB_CLUSTERING_ENABLED, set HEXHUB_CLUSTER_EXPECT to the number of voters instead"
     )
     for member in state["members"]:
         behavior = state["empty_start"].get(member["name"])

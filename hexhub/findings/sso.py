@@ -60,7 +60,7 @@ def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
 def check_encrypted_values(status: dict[str, Any]) -> Iterator[Finding]:
     """Report a stale root secret, and values that the current one does not decrypt."""
     if status["stale"]:
-        fix = "restart every node with the new SECRET_KEY_BASE"
+        fix = "restart every node with the new HEXHUB_SECRET_KEY_BASE"
         yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)
     elif status["unreadable"]:
         problem = f"encrypted with another root secret: {_names(status['unreadable'])}"

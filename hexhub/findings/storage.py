@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from hexhub.findings.finding import Finding
-from hexhub.storage.ownership import DETACHED_ADVICE, RESTORE_ADVICE, describe_empty_hub
+from hexhub.storage.ownership import RESTORE_ADVICE, advise_detached, describe_empty_hub
 
 CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
@@ -14,6 +14,7 @@ SHARE = "see docs/reference/storage.md#shared-storage-in-a-cluster"
 FREE = (
     "set HEXHUB_MIRROR_QUOTA and run `hexhub storage sweep --older-than 1`, or enlarge the volume"
 )
+PERMISSIONS = "check the disk, and the owner and permissions of the files in the storage"
 REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage sweep`"
 
 
@@ -30,7 +31,7 @@ def check_sharing(status: dict[str, Any]) -> Iterator[Finding]:
             yield Finding(about, "ok", f"verified with {names}")
     for member in status["members"]:
         if member["sharing"] == "unverified":
-            yield Finding(about, "note", f"not verified: {member['detail']}")
+            yield Finding(about, "note", f"not verified: {member['detail']}", cause="unverified")
         elif member["sharing"] == "mismatch" and not status["problem"]:
             yield Finding(about, "bad", member["detail"], SHARE)
     if status["migration"] != "none":
@@ -44,7 +45,7 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
     if status.get("needs_restore"):
         yield Finding("storage", "bad", describe_empty_hub("the storage"), RESTORE_ADVICE)
     elif status.get("detached"):
-        yield Finding("storage", "bad", status["problem"], DETACHED_ADVICE)
+        yield Finding("storage", "bad", status["problem"], advise_detached(status["problem"]))
     elif status.get("diverged"):
         yield Finding(about, "bad", f"disabled: {status['problem']}", TAKEOVER)
     elif status["problem"]:
@@ -57,8 +58,19 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
         yield Finding(about, "ok", "enabled; no other cluster uses this storage")
     if status.get("caching_paused"):
         yield Finding(
-            "storage", "note", "caching is paused to leave disk space for publishing", FREE
+            "storage",
+            "note",
+            "caching is paused to leave disk space for publishing",
+            FREE,
+            cause="caching_paused",
         )
     if status["damaged"] and not status.get("detached"):  # which explains the missing objects
-        counts = f"{status['missing']} missing, {status['damaged'] - status['missing']} corrupt"
-        yield Finding("objects", "bad", counts, "hexhub storage verify --repair")
+        missing, unreadable = status["missing"], status.get("unreadable", 0)
+        counts = f"{missing} missing, {status['damaged'] - missing - unreadable} corrupt"
+        fix = "hexhub storage verify --repair"
+        if unreadable:
+            counts, fix = f"{counts}, {unreadable} unreadable", f"{PERMISSIONS}, then run `{fix}`"
+        yield Finding("objects", "bad", counts, fix)
+    if count := status.get("unreadable_replaced"):
+        message = f"unreadable objects that were replaced since this node started: {count}"
+        yield Finding("objects", "note", message, PERMISSIONS, cause="objects_replaced")

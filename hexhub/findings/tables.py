@@ -55,6 +55,6 @@ def describe_comparison(value: dict[str, Any]) -> Finding:
             at = datetime.fromisoformat(value["checked_at"])
             problem = f"not compared in the last check, at {at:%Y-%m-%d %H:%M} UTC: {listed}"
         fix = "for a current result, run `hexhub tables check` while all members are up"
-        return Finding("tables", "note", problem, fix)
+        return Finding("tables", "note", problem, fix, cause="unverified")
     result = "intact" if value["comparison"] == "single" else "equal on all members"
     return Finding("tables", "ok", f"{result} at entry {value['index']}, {value['checked_at']}")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
+from datetime import datetime
 from functools import partial
 from itertools import islice
 from typing import TypeAlias
@@ -36,6 +37,8 @@ class MemberHealth:
         self.results: dict[str, Result] = {}
         self.suspected: set[str] = set()
         self.is_serving_voter = False
+        self.contacts: dict[str, datetime] = {}
+        """When each other member was last reachable."""
         self.changed = asyncio.Event()
         """Set to update the verdict early."""
         self.on_change: Callable[[bool], None] = lambda _: None
@@ -43,6 +46,7 @@ class MemberHealth:
         self._clock = clock
         self._findings, self._findings_at = b"", NEVER
         self._received_findings: dict[str, bytes] = {}
+        self._serving: dict[str, bool] = {self.name: False}
         self._claims: frozenset[str] = frozenset()
         self._check_requested_at = NEVER
         self._reloaded_at = NEVER
@@ -129,6 +133,7 @@ class MemberHealth:
             findings_at=self._findings_at,
         )
         received, failures = self.received(), self.verdict.failures
+        self.contacts |= dict.fromkeys(received, self._clock.now())
         known = received | {self.name: own}
         self.verdict = decide(known, self.name, now, self._clock.timings.health_damping_s)
         outcomes = [(work, r.problem, r.attempted_at > NEVER) for work, r in own.results.items()]
@@ -140,7 +145,9 @@ class MemberHealth:
             self.node.set_member_report(reports.encode(own, now))
         before = self._received_findings
         self._received_findings = {name: each.findings for name, each in received.items()}
-        has_changed = failures != self.verdict.failures or before.keys() != received.keys()
+        serving = {name: each.is_serving_voter for name, each in known.items()}
+        has_changed = failures != self.verdict.failures or self._serving != serving
+        self._serving = serving
         if has_changed or before != self._received_findings:
             self.on_change(has_changed)
 

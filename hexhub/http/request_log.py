@@ -75,8 +75,13 @@ class RequestLog:
         credential: str | None = None,
         refusal: str | None = None,
     ) -> None:
-        """Log a request that a handler served."""
-        if self.enabled:
+        """Log a request that a handler served. A successful health check has the debug level."""
+        if status == 200 and route.startswith("/health"):
+            if self._log is not None:
+                timing = {"duration_ms": round(seconds * 1000, 2), "actor": actor, "ip": ip}
+                named = {"method": method, "route": route, "path": route, "status": status}
+                self._log.debug("request", request_id=request_id, **named, **timing)
+        elif self.enabled:
             trace_id = tracing.trace_id()
             trace = f', "trace_id": {quote(trace_id)}' if trace_id else ""
             fields = self.fields(method, route, target, status)

@@ -21,6 +21,7 @@ from cluster.files import used_bytes
 from hexhub.backup.ownership import is_suspended
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import node_state, table_scans
+from hexhub.findings import conditions
 from hexhub.health import membership, reports
 from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
@@ -92,6 +93,7 @@ class NodeCollector(Collector):
         yield from _membership(self.hub)
         yield _broken_members(self.hub)
         yield _findings(self.hub)
+        yield _conditions(self.hub)
         yield from task_metrics(self.hub.tasks)
         yield from _disk(self.hub)
         yield from table_metrics(self.hub.node)
@@ -207,6 +209,22 @@ def _findings(hub: Hub) -> Metric:
         (each.kind, each.severity, member)
         for each in hub.findings.current()
         if each.level != "ok"
+        for member in each.members or ("",)
+    )
+    for labels, count in counts.items():
+        family.add_metric(labels, count)
+    return family
+
+
+def _conditions(hub: Hub) -> Metric:
+    family = GaugeMetricFamily(
+        "hexhub_conditions",
+        "The entries of the overview: one per cause, rated by its effect on clients.",
+        labels=["cause", "check", "impact", "member"],
+    )
+    counts = Counter(
+        (each.cause, each.findings[0].kind, each.impact, member)
+        for each in conditions.group(hub.findings.current())
         for member in each.members or ("",)
     )
     for labels, count in counts.items():

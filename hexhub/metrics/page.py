@@ -173,6 +173,14 @@ class Metrics:
         )
         build.labels(version=__version__).set(1)
 
+    def count_requests(self, status_min: int = 0) -> int:
+        """Count requests without health checks, which receive 503 during every normal startup."""
+        return sum(
+            int(sum(times[:-1]))
+            for (route, _, status), times in self.tallies.sums.requests.items()
+            if status >= status_min and not route.startswith("/health")
+        )
+
     def observe(self, route: str, method: str, status: int, seconds: float) -> None:
         """Count one request."""
         self.tallies.add(route, method, status, seconds)

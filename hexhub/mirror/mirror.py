@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
@@ -267,8 +268,14 @@ class Mirror:
     async def probe_access(self) -> str:
         """Test whether the upstream serves this node. Return the problem, if any."""
         with self.index.store.view() as view:
-            row = self.index.get("names") or next(self.index.scan(view, prefix="packages/"), None)
-        return await self.upstream.probe_access(*((row.path, row.etag) if row else (None, None)))
+            entries = list(islice(self.index.scan(view, prefix="packages/"), 3))
+        # Without a list, one refusal proves nothing: the upstream may have deleted that package.
+        rows, problems = [names] if (names := self.index.get("names")) else entries, []
+        for row in rows:
+            if not (problem := await self.upstream.probe_access(row.path, row.etag)):
+                return ""
+            problems.append(problem)
+        return problems[0] if problems else await self.upstream.probe_access(None, None)
 
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""

@@ -16,6 +16,7 @@ from hexhub.node import (
     empty_hub,
     hub_config_watcher,
     outbound_tasks,
+    problem_alerts,
     saved_lists,
     startup_message,
     storage_tasks,
@@ -114,6 +115,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.upstreams.task(hub.tasks)
     yield hub.sources.task()
     yield hub.checks.task()
+    yield problem_alerts.task(hub)
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

@@ -14,6 +14,7 @@ from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE, CredentialRejected
 from hexhub.hub import Hub
 from hexhub.node import health_probes
 from hexhub.node.catching_up import CatchUp
+from hexhub.node.cluster_log import ClusterLog
 from hexhub.node.health_probes import Probe
 from hexhub.runtime.task_runner import Task, describe
 from hexhub.sites.shared.membership import cluster_members
@@ -28,6 +29,7 @@ class HealthMonitor:
         self._hub = hub
         self._health = hub.health
         self._catch_up = CatchUp(hub)
+        self._cluster_log = ClusterLog(hub.node, hub.clock)
         self._running: dict[str, asyncio.Task[None]] = {}
         self._avoided: set[tuple[str, str]] = set()
 
@@ -53,8 +55,8 @@ class HealthMonitor:
     def _observe(self) -> dict[str, Probe]:
         """Record the local state, and return the probes."""
         hub, health = self._hub, self._health
-        if hub.node.raft.alone:  # no work can move, but no other check reports a failing login
-            probes = health_probes.logins(hub)
+        if hub.node.raft.alone:  # no work can move, but no other check reports these failures
+            probes = health_probes.logins(hub) | health_probes.upstreams(hub)
             health.track(probes)
             return probes
         samples, probes = health_probes.sample(hub.node), health_probes.configured(hub)
@@ -70,6 +72,7 @@ class HealthMonitor:
 
     async def _step(self) -> None:
         health, node = self._health, self._hub.node
+        self._cluster_log.update()
         self._catch_up.update()
         probes = self._observe()
         health.update()

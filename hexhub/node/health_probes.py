@@ -19,7 +19,7 @@ from hexhub.errors import StorageFull
 from hexhub.health import reports
 from hexhub.hub import Hub
 from hexhub.oidc.sso import AuthorizationRequest, InvalidGrant, RequestRejected, SignInError
-from hexhub.oidc.sso.endpoints import ClientRejected
+from hexhub.oidc.sso.endpoints import ClientOrCodeRejected, ClientRejected
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.storage.backends import layers_of
 
@@ -56,7 +56,13 @@ def configured(hub: Hub) -> dict[str, Probe]:
         return probes
     if hub.backups is not None:
         probes[reports.BACKUP] = partial(_probe_backups, hub, hub.backups)
-    for mirror in hub.upstreams.mirrors():
+    return probes | upstreams(hub)
+
+
+def upstreams(hub: Hub) -> dict[str, Probe]:
+    """Return the probes of the public upstream and the vendor repositories."""
+    probes: dict[str, Probe] = {}
+    for mirror in hub.upstreams.mirrors() if hub.state.is_active else ():
         settings = mirror.upstream.settings
         if not (settings.offline or settings.key_unknown):
             probes[reports.upstream_work(settings.name)] = mirror.probe_access
@@ -130,7 +136,7 @@ async def _probe_provider(hub: Hub) -> str:
         back_to=f"{hub.url}/login/sso/callback",
     )
     try:
-        with suppress(InvalidGrant):
+        with suppress(InvalidGrant, ClientOrCodeRejected):
             await hub.auth.sso.exchange_code(request, "hexhub-availability-check", ask_groups=False)
     except ClientRejected as error:
         raise reports.CredentialRejected(error.cause) from None

@@ -187,6 +187,7 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
             return
         await stack.enter_async_context(saved_lists(hub, config.data_dir))
         stack.push_async_callback(frontend.metrics.node.close)
+        hub.findings.meter.count_requests = frontend.metrics.count_requests
         public = public_site(config, hub, frontend.metrics, log)
         routes = operator_site.router()
         operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))

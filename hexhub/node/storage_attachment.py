@@ -19,7 +19,7 @@ from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.schema import CachedFile, Release, empty_node
 from hexhub.storage import Storage, ledger
 from hexhub.storage.backends import backend_of, layers_of
-from hexhub.storage.ownership import DETACHED
+from hexhub.storage.ownership import AWAITS_VOTERS, DETACHED
 
 SAMPLE_SIZE = 10
 TARBALLS = "tarballs/"
@@ -88,7 +88,7 @@ class StorageAttachment:
             f"the storage {self._location} lacks this hub's releases, which were in {recorded}"
         )
         if is_lacking is None:
-            return f"{problem}, and no reachable voter has them (start the other voters)"
+            return f"{problem}, and {AWAITS_VOTERS}"
         return problem if is_lacking else None
 
     def _can_refill(self) -> bool:

@@ -19,6 +19,9 @@ class Damage:
 
     def __init__(self) -> None:
         self._problems: dict[bytes, Problem] = {}
+        self.unreadable: set[bytes] = set()
+        """The corrupt objects whose content may be intact."""
+        self.unreadable_replaced = 0
         self.repaired = 0
         self.on_corrupt: Callable[[], object] = lambda: None
         """Called from any thread when another object is found corrupt."""
@@ -44,13 +47,21 @@ class Damage:
 
     def record(self, checksum: bytes, problem: Problem) -> None:
         """Record an object as missing or corrupt."""
+        if problem == "missing":
+            self.unreadable.discard(checksum)
         was_corrupt = self.is_corrupt(checksum)
         self._problems[checksum] = problem
         if problem == "corrupt" and not was_corrupt:
             self.on_corrupt()
 
+    def record_unreadable(self, checksum: bytes) -> None:
+        """Record an object that needs the same repair as a corrupt one."""
+        self.unreadable.add(checksum)
+        self.record(checksum, "corrupt")
+
     def mark_intact(self, checksum: bytes) -> None:
         """Record that the stored object matches its checksum."""
+        self.unreadable.discard(checksum)
         if self._problems.pop(checksum, None) is not None:
             self.repaired += 1
 
@@ -61,4 +72,5 @@ class Damage:
 
     def discard(self, checksum: bytes) -> None:
         """Stop tracking an object that was deleted or is no longer referenced."""
+        self.unreadable.discard(checksum)
         self._problems.pop(checksum, None)

@@ -17,6 +17,11 @@ def is_disk_error(error: OSError) -> bool:
     return error.filename is not None or error.errno in _OF_OPEN_FILES
 
 
+def is_unreadable(error: OSError) -> bool:
+    """Whether the file itself is at fault, and not a limit of this process."""
+    return error.errno in (errno.EACCES, errno.EPERM, errno.EIO, *_CORRUPT)
+
+
 def translate_write_error(error: OSError) -> Exception:
     """Map a full disk to StorageFull and a read-only disk to StorageReadOnly."""
     if error.errno in _FULL:

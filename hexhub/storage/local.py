@@ -34,7 +34,7 @@ from cluster import DataInUse
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled, marker_files
 from hexhub.storage.damage import Damage, Damaged as Damaged
-from hexhub.storage.disk_errors import translate_write_error
+from hexhub.storage.disk_errors import is_unreadable, translate_write_error
 from hexhub.storage.disk_reserve import DiskReserve, cache_purpose
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
 from hexhub.storage.guard import Guard
@@ -247,7 +247,7 @@ class LocalStorage:
         return await self._run(self._renew, checksum, size)
 
     def _renew(self, checksum: bytes, size: int) -> bool:
-        if checksum in self._moving:
+        if checksum in self._moving or checksum in self.damage.unreadable:
             return False
         path = self._path(checksum)
         return self._touch(path, checksum, size) and self._is_intact(path, checksum)
@@ -335,6 +335,8 @@ class LocalStorage:
             raise NotFound from None
         except OSError as error:
             error.filename = str(path)  # a failed read names no file
+            if is_unreadable(error):  # not Damaged, for which a backup would omit the object
+                self.damage.record_unreadable(checksum)
             raise
         self.damage.mark_present(checksum)
         return StoredBlob(path, state.st_size, self._run, checksum, self.damage)

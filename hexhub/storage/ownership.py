@@ -54,6 +54,7 @@ RESTORE_ADVICE = (
     "Otherwise join its cluster, or configure another location"
 )
 DETACHED = "the storage holds neither this hub's releases nor its markers"
+AWAITS_VOTERS = "no reachable voter has them (start the other voters)"
 DETACHED_ADVICE = (
     "mount the volume or correct the storage settings, and restart the node. "
     "To use a new location, first copy or migrate the objects (docs/operations/storage.md). "
@@ -534,14 +535,23 @@ class Ownership:
     def _update(self, status: Status) -> Status:
         if status.problem and status.problem != self.status.problem:
             log = structlog.get_logger()
-            log.warning("garbage collection is disabled", reason=status.problem)
-            if status.detached:
-                log.error("storage detached", reason=status.problem, fix=DETACHED_ADVICE)
+            if status.problem.endswith(AWAITS_VOTERS):
+                log.info("storage is waiting for the other voters", reason=status.problem)
+            else:
+                log.warning("garbage collection is disabled", reason=status.problem)
+                if status.detached:
+                    log.error("storage detached", reason=status.problem, fix=DETACHED_ADVICE)
         self.status = status
         return status
 
     async def _write(self, name: str) -> None:
         await self._backend.write_marker(name, msgspec.json.encode(self.rule.marker()))
+
+
+def advise_detached(problem: str) -> str:
+    """Return the next step. A voter that has not responded yet is no sign of lost data."""
+    wait = "wait for the other voters. Only if they are lost: " * problem.endswith(AWAITS_VOTERS)
+    return wait + DETACHED_ADVICE
 
 
 def _require_attached(status: Status) -> None:

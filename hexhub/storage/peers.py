@@ -28,13 +28,13 @@ import structlog
 
 from cluster import ClusterError, Member, NoQuorum
 from hexhub.clock import Clock
-from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
+from hexhub.errors import HubError, Malformed, NotFound, StorageFull, StorageReadOnly, Unavailable
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
-from hexhub.storage.disk_errors import is_disk_error
+from hexhub.storage.disk_errors import is_disk_error, is_unreadable
 from hexhub.storage.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.group_commit import OBJECT_MAX
@@ -62,6 +62,8 @@ GET_MANY_SCHEMA = 4
 READ_BATCH = 16
 """How many objects are read from the disk, or from a stream, before other tasks can run."""
 WRITE_BATCH_BYTES = 2 << 20
+UNREADABLE_MAX = 16 << 20
+"""A larger unreadable object is served only after its file is replaced."""
 UNSTORED_MAX = 4 << 20
 """The largest object that is served from memory when the disk has no room for it."""
 
@@ -360,14 +362,15 @@ class PeerStorage:
         """Open an object, first fetching it from a peer if it is missing or damaged here."""
         try:
             blob = await self._open_here(checksum)
-        except (NotFound, Damaged) as error:
-            if not (self._others() or self._is_replica):
+        except (NotFound, Damaged, OSError) as error:
+            is_own_fault = isinstance(error, OSError) and not is_unreadable(error)
+            if is_own_fault or not (self._others() or self._is_replica):
                 raise
             if self.cache is not None:
                 self.cache.misses += 1
             if (unstored := await self._fetch_for_read(checksum, error)) is not None:
                 return _UnstoredBlob(unstored)
-            if isinstance(error, Damaged):
+            if not isinstance(error, NotFound):
                 self._log.warning("a damaged object was repaired", object=checksum.hex())
             return await self._open_here(checksum)
         if self.cache is not None:
@@ -380,7 +383,7 @@ class PeerStorage:
                 return await self.cache.open(checksum)
         return await self._local.open(checksum)
 
-    async def _fetch_for_read(self, checksum: bytes, error: HubError) -> bytes | None:
+    async def _fetch_for_read(self, checksum: bytes, error: Exception) -> bytes | None:
         try:
             async with asyncio.timeout(self._timings.object_fetch_wait_s):
                 return await shield(self._fetch_once(checksum))
@@ -394,6 +397,8 @@ class PeerStorage:
     async def fetch(self, checksum: bytes) -> None:
         """Fetch an object from any peer. Raises NotFound if none has it, StorageFull."""
         if await shield(self._fetch_once(checksum)) is not None:
+            if checksum in self.damage.unreadable:
+                raise Damaged("the unreadable file cannot be replaced; check its directory")
             raise StorageFull("no disk space is left to store the object")
 
     def _fetch_once(self, checksum: bytes) -> asyncio.Task[bytes | None]:
@@ -436,6 +441,16 @@ class PeerStorage:
             return False
         return True
 
+    async def _replace_unreadable(self, checksum: bytes, data: bytes) -> bytes | None:
+        """Return the content if the file's directory is unusable too, so that it is still served."""
+        try:
+            chunks = _UnstoredBlob(data).chunks(0, len(data))
+            await self._store_received(checksum, len(data), chunks, self._local)
+        except (OSError, StorageFull, StorageReadOnly):
+            return data
+        self.damage.unreadable_replaced += 1
+        return None
+
     async def _fetch_from(
         self, name: str, checksum: bytes, destination: LocalStorage
     ) -> bytes | None:
@@ -455,10 +470,10 @@ class PeerStorage:
                 except StorageFull:
                     if size > UNSTORED_MAX:
                         raise
-                    data = await _receive_whole(reader, size)
-                    if await asyncio.to_thread(sha256, data) != checksum:
-                        raise Malformed(MISMATCH) from None
-                    return data
+                    return await _receive_verified(reader, size, checksum)
+                if checksum in self.damage.unreadable and size <= UNREADABLE_MAX:
+                    data = await _receive_verified(reader, size, checksum)
+                    return await self._replace_unreadable(checksum, data)
                 await self._store_received(
                     checksum, size, _receive_chunks(reader, size), destination
                 )
@@ -726,6 +741,13 @@ async def _receive_size(reader: FrameReader) -> int | None:
     if size > SIZE_MAX:
         raise Malformed(f"invalid object size ({size} bytes)")
     return None if size < 0 else size
+
+
+async def _receive_verified(reader: FrameReader, size: int, checksum: bytes) -> bytes:
+    data = await _receive_whole(reader, size)
+    if await asyncio.to_thread(sha256, data) != checksum:
+        raise Malformed(MISMATCH)
+    return data
 
 
 async def _receive_whole(reader: FrameReader, size: int) -> bytes:

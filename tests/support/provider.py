@@ -44,6 +44,7 @@ class TestProvider(TestIssuer):
         """Status and JSON body for the refresh requests of a subject."""
         self.token_endpoint_fails = False
         self.token_length = 32
+        self.unknown_code_error = "invalid_grant"
         self.owners = {}
         """The user of each refresh token; `person` for any other."""
         self._codes = {}
@@ -91,7 +92,7 @@ class TestProvider(TestIssuer):
             or requested["code_challenge"] != challenge
             or requested["redirect_uri"] != fields["redirect_uri"]
         ):
-            return web.json_response({"error": "invalid_grant"}, status=400)
+            return web.json_response({"error": self.unknown_code_error}, status=400)
         token_claims = {"nonce": requested["nonce"]}
         if self.asks_again:
             token_claims["auth_time"] = int(self.now().timestamp())

@@ -18,6 +18,7 @@ from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
 from hexhub.findings.finding import Finding
+from hexhub.formats.text.byte_counts import size
 from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
 from hexhub.storage.s3_client import check_extra
@@ -109,7 +110,7 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
     found = os.statvfs(folder)
     free = found.f_bavail * found.f_frsize
     level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
-    free_space = f"{free >> 20} MiB free in {folder}"
+    free_space = f"{size(free)} free in {folder}"
     yield Finding(
         "disk", level, free_space, "" if level == "ok" else "free up space: writes stop at 64 MiB"
     )
@@ -119,7 +120,7 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
         )
     if kind := network_file_system(folder):
         message = f"{folder} is on {kind}, which can corrupt the LMDB database"
-        yield Finding("disk", "bad", message, "move DATA_DIR to a local disk")
+        yield Finding("disk", "bad", message, "move HEXHUB_DATA_DIR to a local disk")
 
 
 def check_file_limit() -> Iterator[Finding]:
@@ -182,7 +183,7 @@ def check_key_files(config: Config) -> Iterator[Finding]:
 
 
 def check_certificate(config: Config) -> Iterator[Finding]:
-    """Check that TLS_CERT matches TLS_KEY, has not expired and covers the hub's host name."""
+    """Check that HEXHUB_TLS_CERT matches HEXHUB_TLS_KEY, has not expired and covers the hub's host name."""
     if config.tls_cert is None:
         return
     from cryptography import x509
@@ -193,7 +194,9 @@ def check_certificate(config: Config) -> Iterator[Finding]:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(config.tls_cert, config.tls_key, password="")
     except (OSError, ValueError) as error:
-        yield Finding("certificate", "bad", f"TLS_CERT and TLS_KEY: {error}", "renew both files")
+        yield Finding(
+            "certificate", "bad", f"TLS_CERT and HEXHUB_TLS_KEY: {error}", "renew both files"
+        )
         return
     left = (found.not_valid_after_utc - now()).days
     level = "bad" if left < 0 else "note" if left < CERTIFICATE_WARN_DAYS else "ok"

@@ -17,7 +17,7 @@ from hexhub.findings.identity import inactivity
 
 CHECK = "member list"
 UPDATE = (
-    "correct CLUSTER_JOIN on every member. For the systemd service, run "
+    "correct HEXHUB_CLUSTER_JOIN on every member. For the systemd service, run "
     "`hexhub service install --cluster LIST --no-start`"
 )
 
@@ -35,7 +35,7 @@ def check_member_list(options: Options, state: dict[str, Any]) -> Iterator[Findi
 
 
 def compare_members(config: Config, members: list[dict[str, Any]]) -> Iterator[Finding]:
-    """CLUSTER_JOIN's list is the intended membership, whereas CLUSTER_NODES may have spares."""
+    """CLUSTER_JOIN's list is the intended membership, whereas HEXHUB_CLUSTER_NODES may have spares."""
     intended = member_list(config.cluster_join)
     listed = dict(each.split("@", 1) for each in intended or config.cluster_nodes)
     for name in sorted(listed.keys() - {each["name"] for each in members}):
@@ -43,7 +43,9 @@ def compare_members(config: Config, members: list[dict[str, Any]]) -> Iterator[F
         if intended:
             yield Finding(CHECK, "bad", problem, f"add that node, or {UPDATE}")
         else:
-            yield Finding(CHECK, "note", problem, "add that node, or remove it from CLUSTER_NODES")
+            yield Finding(
+                CHECK, "note", problem, "add that node, or remove it from HEXHUB_CLUSTER_NODES"
+            )
     for member in members if intended else ():
         name, address = member["name"], member["address"]
         if name not in listed and not member["replica"]:

@@ -34,9 +34,11 @@ def check_dns(config: Config) -> Iterator[Finding]:
     if config.docs_host:
         names[config.docs_host.partition(":")[0]] = "of DOCS_HOST"
     if config.cluster_dns_hostname:
-        names[config.cluster_dns_hostname] = "of CLUSTER_DNS_HOSTNAME"
+        names[config.cluster_dns_hostname] = "of HEXHUB_CLUSTER_DNS_HOSTNAME"
     for member in config.cluster_nodes:
-        names[urlsplit(f"//{member}").hostname or ""] = "in CLUSTER_NODES or CLUSTER_JOIN"
+        names[urlsplit(f"//{member}").hostname or ""] = (
+            "in HEXHUB_CLUSTER_NODES or HEXHUB_CLUSTER_JOIN"
+        )
     for host, whence in names.items():
         try:
             addresses = {item[4][0] for item in socket.getaddrinfo(host, None)}
@@ -121,14 +123,14 @@ async def _try_bucket(config: Config) -> tuple[bool, bool]:
 def check_smtp(config: Config) -> Iterator[Finding]:
     """Check the SMTP connection, TLS and credentials without sending an email."""
     if config.smtp_url is None:
-        yield Finding("mail", "note", "email is not configured", "set SMTP_URL")
+        yield Finding("mail", "note", "email is not configured", "set HEXHUB_SMTP_URL")
         return
     server = mail_server.parse(config.smtp_url.reveal())
     failed = asyncio.run(_try_mail(server))
     if failed is None:
         yield Finding("mail", "ok", f"{server.host} is reachable")
     else:
-        yield Finding("mail", "bad", f"{server.host}: {failed}", "check SMTP_URL")
+        yield Finding("mail", "bad", f"{server.host}: {failed}", "check HEXHUB_SMTP_URL")
 
 
 async def _try_mail(server: mail_server.MailServer) -> str | None:
@@ -151,7 +153,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
     if not config.upstream_enabled:
         return
     if config.offline:
-        yield Finding("upstream", "ok", "not checked: OFFLINE=true")
+        yield Finding("upstream", "ok", "not checked: HEXHUB_OFFLINE=true")
         return
     if config.upstream_key_unknown:
         from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN
@@ -170,8 +172,10 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         if isinstance(error, ClientSSLError | Failed):
             fix = "set HEXHUB_UPSTREAM_CA_FILE to its CA certificates"
         else:
-            fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
-        yield Finding("upstream", "note", f"{host} cannot be reached ({reason})", fix)
+            fix = "allow it in the firewall, set HTTPS_PROXY, or set HEXHUB_OFFLINE=true"
+        yield Finding(
+            "upstream", "note", f"{host} cannot be reached ({reason})", fix, cause="upstream_outage"
+        )
         return
     fix = "check HEXHUB_UPSTREAM_AUTH_KEY"
     # Another hub responds to a rejected key with 404.
@@ -180,6 +184,14 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield Finding("upstream", "bad" if config.upstream_auth_key else "note", problem, fix)
     elif refusal:
         yield Finding("upstream", "note", f"{host} refused the request ({refusal})", fix)
+    elif status == 429 or status >= 500:
+        problem, fix = f"{host} returned status {status}", "check the upstream and any proxy"
+        yield Finding("upstream", "note", problem, fix, cause="upstream_outage")
+    elif status in (401, 403):
+        problem = f"{host} returned status {status}"
+        yield Finding(
+            "upstream", "note", problem, "if packages fail, check any proxy or web filter"
+        )
     else:
         yield Finding("upstream", "ok", f"{host} is reachable")
     if date is not None:

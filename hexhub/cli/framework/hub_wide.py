@@ -12,7 +12,7 @@ from hexhub.local import control_socket
 QUERY_S = 5.0
 
 _SUBCOMMANDS = {
-    "": "apply doctor downloads export public-key",
+    "": "apply doctor downloads export public-key status",
     "advisory": "accept accepted import list revoke",
     "audit": "export",
     "client": "create list remove",

@@ -161,6 +161,8 @@ CHANGES: Mapping[str, str] = {
 
 ANNOUNCEMENTS: Mapping[str, str] = {
     "key.expiring": "The key {name} of {owner} expires on {expires_on}",
+    "problem.detected": "Problem: {title}. {effect}",
+    "problem.resolved": "Resolved: {title}",
     "project.affected": "{project} uses a release with a new finding: {finding}",
 }
 """Complete summaries of events that have no audit record."""

@@ -38,6 +38,7 @@ OPTIONAL = frozenset(
     {
         "advisory",
         "hook_off",
+        "hub_problem",
         "key_expiring",
         "member_added",
         "owner_added",

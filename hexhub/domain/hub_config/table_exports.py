@@ -177,6 +177,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         "ownership_location",
         "ownership_lost_until",
         "ownership_storage",
+        "problem_alerts",
         "sso_providers",
         "stale_at",
         "storage_locations",

@@ -351,7 +351,7 @@ class Upstream:
     async def probe_access(self, known_path: str | None, etag: str | None) -> str:
         """Request a file that needs the key, without downloading it. Return the problem, if any.
 
-        Without a known file it requests `names`, which may not exist, so a refusal proves nothing.
+        Without a known file it requests `names`, which only hex.pm is known to have.
         """
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S if self.limits.is_receiving else None):
@@ -376,7 +376,8 @@ class Upstream:
             if is_page and (await reply.content.read(64)).lstrip().startswith(b"<"):
                 return f"a web page was returned for /{path}, probably by a proxy or web filter"
         is_listless = status in GONE if self.name == PUBLIC else status < 500
-        if status in (200, 304) or (is_listless and not known_path):
+        is_known = known_path or (self.name == PUBLIC and url.host == "repo.hex.pm")
+        if status in (200, 304) or (is_listless and not is_known):
             return ""
         return f"the upstream returned {refusal_messages.describe(status, message)} for /{path}"
 
@@ -431,6 +432,11 @@ class Upstream:
                         return await self._request(site, path, stack, size_max, traced, count)
                 except (Retryable, BadUpstreamResponse):
                     suspect()
+                    raise
+                except NotFound as error:  # only a probe distinguishes a block from a missing file
+                    is_refusal = isinstance(error, AccessDenied) or "If-None-Match" in headers
+                    if is_refusal and site == "repo":
+                        suspect()
                     raise
 
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import re
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -22,6 +23,10 @@ RESPONSE_SIZE_MAX = 256 * 1024
 
 class ClientRejected(SignInError):
     """The provider rejected the client's credentials, or its use of a grant."""
+
+
+class ClientOrCodeRejected(ClientRejected):
+    """An `unauthorized_client` error, which Gitea and Forgejo also return for an unknown code."""
 
 
 class Endpoints:
@@ -67,7 +72,9 @@ class Endpoints:
         # Some providers send `invalid_grant` with 401, which otherwise means a rejected client.
         rejected = error in ("invalid_grant", "interaction_required", "login_required")
         if error in ("invalid_client", "unauthorized_client") or (status == 401 and not rejected):
-            raise ClientRejected(
+            names_secret = re.search("(?i)secret|credential", str(answer.get("error_description")))
+            is_certain = error == "invalid_client" or status == 401 or names_secret
+            raise (ClientRejected if is_certain else ClientOrCodeRejected)(
                 f"{settings.name} rejected this hub's client credentials. Contact an administrator.",
                 "the provider rejected HEXHUB_OIDC_CLIENT_ID or HEXHUB_OIDC_CLIENT_SECRET",
             )

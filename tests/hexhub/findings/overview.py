@@ -15,9 +15,15 @@ async def checked_overview(browser):
 def listed(page, severity):
     """The text of the findings of one severity, by ID."""
     found = {}
-    for item in BeautifulSoup(page, "html.parser").select(f".findings > .{severity}"):
-        found[item.strong.text] = found.get(item.strong.text, "") + " ".join(item.text.split())
+    for item in BeautifulSoup(page, "html.parser").select(f".findings [data-level={severity}]"):
+        found[item["data-check"]] = found.get(item["data-check"], "") + " ".join(item.text.split())
     return found
+
+
+def entries(page):
+    """The impact and title of each entry that is not a note."""
+    items = BeautifulSoup(page, "html.parser").select(".findings > :not([data-impact=note])")
+    return [(each["data-impact"], each.strong.text) for each in items]
 
 
 def usage_rows(page):

@@ -3,6 +3,7 @@
 import json
 import shutil
 from contextlib import asynccontextmanager
+from hashlib import sha256
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -17,9 +18,9 @@ from hexhub.runtime.task_runner import Task
 from hexhub.schema import FormerName
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.findings.overview import listed
+from tests.hexhub.findings.overview import entries, listed
 from tests.hexhub.mail.servers import mail_server
-from tests.hexhub.storage.maintenance import path_of, publish, run_task
+from tests.hexhub.storage.maintenance import path_of, publish, run_task, unreadable
 from tests.support import provider as providers
 
 pytestmark = pytest.mark.extended
@@ -28,11 +29,11 @@ PASSWORD = "a good password"
 FAULTS = []
 
 
-def fault(check, level, words):
+def fault(check, level, words, impact="problem"):
     """Declare a generator that induces a fault, yields, and repairs it."""
 
     def declare(function):
-        values = asynccontextmanager(function), check, level, words
+        values = asynccontextmanager(function), check, level, words, impact
         marks = pytest.mark.release if FAULTS else ()
         FAULTS.append(pytest.param(*values, id=function.__name__, marks=marks))
 
@@ -69,7 +70,7 @@ class Site:
             assert each.fix
         problems = {each.check for each in found if each.level == "bad"}
         assert problems == {check for check, level, _ in printed if level == "bad"}
-        assert (problems, not problems) == (set(listed(page, "bad")), "No problems" in page)
+        assert (problems, not entries(page)) == (set(listed(page, "bad")), "No problems" in page)
         metrics = (await self.client.nobody.get("/metrics")).body.decode()
         (gauge,) = (
             m for m in text_string_to_metric_families(metrics) if m.name == "hexhub_findings"
@@ -101,7 +102,7 @@ async def unmounted_storage(site):
     (site.folder / "away").rename(site.folder / "volume")
 
 
-@fault("storage", "note", "caching is paused")
+@fault("storage", "note", "caching is paused", "degraded")
 async def nearly_full_volume(site):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
@@ -118,7 +119,19 @@ async def lost_object(site):
     await site.run("storage verify --repair")
 
 
-@fault("membership", "note", "drained")
+@fault("objects", "bad", "1 unreadable")
+async def unreadable_object(site):
+    body = await publish(site.client, "acorn")
+    with unreadable(path_of(site.folder / "volume", body)):
+        with pytest.raises(PermissionError):
+            await site.hub.storage.open(sha256(body).digest())
+        await site.node("storage", "verify", "--repair")
+        yield
+    await site.run("storage verify")
+    assert (await site.client.nobody.get("/tarballs/acorn-1.0.0.tar")).body == body
+
+
+@fault("membership", "note", "drained", "maintenance")
 async def drained_node(site):
     await site.hub.node.drain()
     yield
@@ -211,7 +224,7 @@ async def missing_git(site):
         yield
 
 
-@fault("name clashes", "note", "exist upstream: 1")
+@fault("name clashes", "note", "exist upstream: 1", None)
 async def removed_name_that_exists_upstream(site):
     row = FormerName(name="pine", repository="hexpm", clash="exists", created_at=site.hub.now())
     await site.hub.store.transact(lambda tx: tx.put(row))
@@ -242,13 +255,24 @@ async def site(tmp_path):
         yield site
 
 
-@pytest.mark.parametrize(("induced", "check", "level", "words"), FAULTS)
-async def test_a_fault_is_reported_everywhere_until_its_repair(site, induced, check, level, words):
+@pytest.mark.parametrize(("induced", "check", "level", "words", "impact"), FAULTS)
+async def test_a_fault_is_reported_everywhere_until_its_repair(
+    site, induced, check, level, words, impact
+):
     async with induced(site):
         found = await site.findings()
         matching = [each for each in found if each[:2] == (check, level) and words in each[2]]
         assert len(matching) == 1, found
+        shown, status = entries((await site.browser.get("/admin")).text), await site.node("status")
+        assert [each for each, _ in shown] == [impact] * bool(impact), shown
+        assert status.code == (impact == "problem")
+        assert all(title in status.out for _, title in shown)
         with pytest.MonkeyPatch.context() as older_node:
             older_node.setattr(node_findings, "_request_list", lambda options: None)
             assert matching[0] in await site.doctor()
+    assert await site.findings() == []
+
+
+async def test_giteas_response_to_the_probe_is_no_problem(site):
+    site.provider.unknown_code_error = "unauthorized_client"
     assert await site.findings() == []

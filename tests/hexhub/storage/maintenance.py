@@ -1,15 +1,19 @@
 """Helpers for tests of garbage collection, ownership and verification."""
 
+import errno
 import hashlib
 import json
 import os
 import time
+from contextlib import contextmanager
+from unittest.mock import patch
 
 import pytest
 
 from hexhub import config
 from hexhub.node import background_tasks
 from hexhub.schema import CachedFile
+from hexhub.storage import local
 from tests.hexhub.cli.route_checks import check_storage
 from tests.hexhub.packages import package
 
@@ -76,3 +80,17 @@ async def doctor(node):
     """The storage findings of `hexhub doctor`, as text."""
     findings = json.loads((await node("doctor", "--json")).out)["findings"]
     return "\n".join(f"{each['level']}: {each['said']}; {each['fix']}" for each in findings)
+
+
+@contextmanager
+def unreadable(path):
+    """Deny access to a file until it is replaced. Its mode would not stop root."""
+    inode, stat = path.stat().st_ino, local._stat_readable
+
+    def refuse(each):
+        if each == path and path.stat().st_ino == inode:
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return stat(each)
+
+    with patch.object(local, "_stat_readable", refuse):
+        yield

@@ -15,6 +15,7 @@ from cluster import NoQuorum
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.storage import peers
 from hexhub.storage.local import Damaged
+from tests.hexhub.storage.maintenance import unreadable
 from tests.hexhub.storage.object_io import inaccessible
 from tests.hexhub.storage.peer_nodes import storage_nodes
 
@@ -126,6 +127,22 @@ async def test_a_damaged_copy_is_repaired_from_a_peer(tmp_path: Path) -> None:
         assert await nodes[1].read(NAME) == CONTENT
         assert nodes[1].path(NAME).read_bytes() == CONTENT
         assert nodes[1].storage.damaged == 0
+
+
+@pytest.mark.parametrize("is_writable", [True, False])
+async def test_an_unreadable_copy_is_served_from_a_peer(tmp_path, monkeypatch, is_writable):
+    def refuse(*_):
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    async with storage_nodes(tmp_path, 2) as (first, second):
+        await first.storage.put(first.spooled(CONTENT))
+        if not is_writable:
+            monkeypatch.setattr(second.local, "_rename", refuse)
+        with unreadable(second.path(NAME)):
+            assert await second.read(NAME) == CONTENT
+        damage = second.storage.damage
+        assert (damage.unreadable_replaced, len(damage)) == (is_writable, not is_writable)
+        assert second.path(NAME).read_bytes() == CONTENT
 
 
 async def test_a_damaged_copy_is_never_passed_on(tmp_path: Path) -> None:

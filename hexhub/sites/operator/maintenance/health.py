@@ -35,7 +35,7 @@ async def run_check(call: Call) -> object:
 @Spec(
     returns="""{node: str, renewing: bool, findings: [{check: str, level: str, members: [str],
     message: str, fix: str, upgrade_action: str|null, unchecked: bool, local: bool,
-    checked_at: time|null}]}"""
+    checked_at: time|null, cause: str, summary: bool}]}"""
 )
 async def list_findings(call: Call, *, renew: Query[bool]) -> object:
     """List the stored results of this node's checks, and the other members' problems and notes.

@@ -53,7 +53,8 @@ MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|
     pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
 STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
-    damaged: int, missing: int, caching_paused: bool, state: str, reason: str, command: str|null}"""
+    damaged: int, missing: int, unreadable: int,
+    unreadable_replaced: int, caching_paused: bool, state: str, reason: str, command: str|null}"""
 
 
 @routes.get("/storage", allow=READ)
@@ -155,6 +156,8 @@ async def describe_status(hub: Hub) -> dict[str, object]:
         "halted": hub.files.collector.halted,
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,
+        "unreadable": len(hub.storage.damage.unreadable),
+        "unreadable_replaced": hub.storage.damage.unreadable_replaced,
         "caching_paused": await is_caching_paused(hub.storage),
     }
 

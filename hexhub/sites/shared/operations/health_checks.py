@@ -125,6 +125,7 @@ def _upstream(hub: Hub) -> dict[str, object]:
             "circuit": circuit,
             "offline": settings.offline,
             **({"key_unknown": True} if settings.key_unknown else {}),
+            **({"paused": True} if settings.paused else {}),
             "name_clashes": clashes,
         }
     }

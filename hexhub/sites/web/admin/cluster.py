@@ -1,28 +1,43 @@
-"""The administration page for the cluster: its members, and how their settings differ."""
+"""The live view of the cluster. hub.js requests the page again, so one template renders it."""
 
 from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.findings import conditions
+from hexhub.findings.cluster import describe_cluster
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.shared.membership import member_problems
+from hexhub.hub import Hub
+from hexhub.sites.shared.membership import cluster_members, member_problems
 from hexhub.sites.web.admin import pipeline
 
 routes = Routes(pipeline.administration)
 
 
+def summarize(hub: Hub) -> str:
+    """Describe the cluster in one line."""
+    state = cluster_members.state(hub.node, hub.state.current, 0, insider=False)
+    state["tolerated_failures"] = member_problems.count_tolerated_failures(hub)
+    return describe_cluster(state)
+
+
 @routes.get("/cluster", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
-    """Show each member's state, problems, version, lag and differing settings."""
+    """Show each member's role, figures, problems and differing settings."""
     hub = call.hub
+    backlogs = await hub.backlogs.of_members()
+    found = conditions.group(hub.findings.current(hide_names=call.unconfirmed))
     return pipeline.page(
         "cluster.html",
-        node=hub.settings.member,
-        members=hub.settings.members(),
-        problems=member_problems.describe(hub),
-        has_quorum=hub.node.status().quorum,
+        cluster=hub.node.status(),
+        summary=summarize(hub),
         tolerated=member_problems.count_tolerated_failures(hub),
+        vitals=hub.findings.vitals(),
+        contacts=hub.health.contacts,
+        backlogs=backlogs,
+        failing={each.member for each in hub.health.verdict.failures if each.is_isolated},
+        conditions=[each for each in found if each.members and each.impact != "note"],
         differences=hub.settings.differences(),
         started_stale=hub.state.started_stale,
     )

@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import AsyncIterator
 from typing import TypeAlias
 
 import msgspec
 from aiohttp.web import StreamResponse
 
-from cluster import Member
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import users
 from hexhub.domain.operations import jobs
 from hexhub.domain.rules import upstream_names
-from hexhub.findings import backups
-from hexhub.findings.finding import Finding, by_severity
+from hexhub.findings import backups, conditions
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
 from hexhub.schema import Organization, Package, User
-from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.web.admin import (
+    cluster,
     first_day,
     pipeline,
     quotas,
@@ -33,14 +30,20 @@ from hexhub.sites.web.admin import (
     usage_charts,
 )
 from hexhub.sites.web.common import pages
-from hexhub.sites.web.common.formatting import ago, pluralize, short, size
+from hexhub.sites.web.common.formatting import ago, short, size
 from hexhub.storage.backends import cache_usage
 
 TICKS = 5
 """Streams are short so that the browser reconnects and its session is validated again."""
 
 CHECKS_WAIT_S = 10.0
-FINDINGS_SHOWN = 50
+BADGES = {
+    "problem": "badge bad",
+    "degraded": "badge warn",
+    "unchecked": "badge warn",
+    "maintenance": "badge",
+    "note": "badge good",
+}
 
 Value: TypeAlias = "str | tuple[str, str]"
 """Display text, optionally paired with the CSS class of its badge."""
@@ -51,7 +54,7 @@ routes = Routes(pipeline.administration)
 
 @routes.get("", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
-    """Show the stored findings, totals, charts and cluster members."""
+    """Show the stored findings, totals, charts and a summary of the cluster."""
     hub, metrics, sums = call.hub, call.metrics, await usage.sums(call.hub)
     with hub.store.view() as view:
         counts = {
@@ -64,11 +67,10 @@ async def show(call: Call) -> StreamResponse:
         working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
         clashes = len(upstream_names.list_conflicts(view))
     results = hub.findings.current(hide_names=call.unconfirmed)
-    findings = by_severity(results)
+    findings = conditions.group(results)
     return pipeline.page(
         "overview.html",
-        findings=findings[:FINDINGS_SHOWN],
-        more_findings=len(findings[FINDINGS_SHOWN:]),
+        conditions=findings,
         summary=_summarize(findings),
         checked=hub.findings.period(),
         can_check=not call.unconfirmed,
@@ -84,10 +86,7 @@ async def show(call: Call) -> StreamResponse:
         working=len(working),
         clashes=clashes,
         removed=hub.mirror.cached.removed_count if hub.mirror else 0,
-        cluster=cluster_members.state(
-            hub.node, hub.state.current, hub.storage.behind, insider=True
-        ),
-        numbers=format_live_metrics(hub, sums, metrics) | await _missing_objects(hub),
+        numbers=format_live_metrics(hub, sums, metrics),
         upstream=upstream.state(hub),
     )
 
@@ -111,64 +110,32 @@ async def live(call: Call) -> StreamResponse:
         for _ in range(TICKS):
             await asyncio.sleep(hub.timings.live_metrics_interval_s)
             found = format_live_metrics(hub, usage.cached_sums(hub), call.metrics)
-            found["findings"] = summary = _summarize(hub.findings.current())
+            found["findings"] = summary = _summarize(conditions.group(hub.findings.current()))
             is_shown = summary[0] == call.query.get("shown")
             found["reload"] = "" if is_shown else "Reload this page for the current list."
-            yield b"data: " + msgspec.json.encode(found | await _missing_objects(hub)) + b"\n\n"
+            yield b"data: " + msgspec.json.encode(found) + b"\n\n"
 
     return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
 
 
-def _summarize(findings: list[Finding]) -> tuple[str, str]:
-    counts = Counter(each.severity for each in findings)
-    if counts["bad"]:
-        return pluralize(counts["bad"], "problem"), "badge bad"
-    if counts["unchecked"]:
-        return "Not fully checked", "badge warn"
-    return "No problems", "badge good"
+def _summarize(found: list[conditions.Condition]) -> tuple[str, str]:
+    return conditions.summarize(found), BADGES[found[0].impact if found else "note"]
 
 
 def format_live_metrics(hub: Hub, sums: usage.Sums, metrics: Metrics) -> dict[str, Value]:
     """Format this node's current figures, and its counts since startup."""
     status = hub.node.status()
-    counts = [
-        (key[2], int(sum(times[:-1])))
-        for key, times in metrics.tallies.sums.requests.items()
-        if not key[0].startswith("/health")  # probes receive 503 during every normal startup
-    ]
     found: dict[str, Value] = {
-        "requests": short(sum(count for _, count in counts)),
-        "errors": short(sum(count for code, count in counts if code >= 500)),
-        "applied": f"{status.applied:,}",
-        "role": status.role,
+        "requests": short(metrics.count_requests()),
+        "errors": short(metrics.count_requests(500)),
+        "cluster": cluster.summarize(hub),
         "disk": size(status.disk_free),
         "stored": size(sums.size),
-        "term": f"{status.term:,}",
     }
     if cache := cache_usage(hub.storage):
         reads = cache.hits + cache.misses
         found["copies"] = f"{cache.hits / reads:.0%}" if reads else "–"
-    for member in status.members:
-        found |= _member(member)
     return found | _mirror(hub)
-
-
-def _member(member: Member) -> dict[str, Value]:
-    reachable = ("reachable", "badge good") if member.reachable else ("unreachable", "badge bad")
-    return {
-        f"{member.name}:state": reachable,
-        f"{member.name}:role": member.role,
-        f"{member.name}:applied": f"{member.applied:,}",
-        f"{member.name}:lag": f"{member.lag:,}",
-    }
-
-
-async def _missing_objects(hub: Hub) -> dict[str, Value]:
-    found: dict[str, Value] = {}
-    for name, backlog in (await hub.backlogs.of_members()).items():
-        count = "unknown" if backlog.missing is None else f"{backlog.missing:,}"
-        found[f"{name}:objects"] = "on demand" if backlog.on_demand else count
-    return found
 
 
 def _mirror(hub: Hub) -> dict[str, Value]:

@@ -8,6 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.health import reports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -105,7 +106,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
     elif circuit.state == "closed":
         untried = circuit.last_answer is None and circuit.last_error is None
         words, mark = ("no requests yet", "") if untried else ("healthy", "good")
-        if circuit.last_error:
+        if circuit.last_error or hub.health.is_failing(reports.UPSTREAM):
             words, mark = "failing", "warn"
     else:
         words, mark = (

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.text.byte_counts import size as size
 from hexhub.formats.text.control_characters import for_source
 from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
@@ -68,16 +69,19 @@ def pluralize(number: int, noun: str, plural: str | None = None) -> str:
     return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
 
 
-def size(octets: int) -> str:
-    """Format a size in decimal units (kB, MB, GB or TB)."""
-    if octets < 1000:
-        return pluralize(octets, "byte")
-    value, unit = octets / 1000, "kB"
-    for larger in ("MB", "GB", "TB"):
-        if value < 999.5:
-            break
-        value, unit = value / 1000, larger
-    return f"{value:.1f} {unit}" if value < 10 else f"{value:.0f} {unit}"
+def duration(length: timedelta) -> str:
+    """Format a length of time in its largest unit, such as `3 hours`."""
+    seconds = max(0, int(length.total_seconds()))
+    units = ((86_400, "day"), (3_600, "hour"), (60, "minute"))
+    span, unit = next((each for each in units if seconds >= 2 * each[0]), (1, "second"))
+    return pluralize(seconds // span, unit)
+
+
+def finding_text(text: str) -> Markup:
+    """Mark up a finding's commands, and link its references to the manual."""
+    html = re.sub("`([^`]*)`", r"<code>\1</code>", escape(text))
+    link = r'<a href="/help/manual/\1\2">the manual</a>'
+    return Markup(re.sub(r"\bdocs/([\w/-]{1,80})\.md(#[\w-]+)?", link, html))
 
 
 def format_limit(octets: int) -> str:
@@ -160,6 +164,8 @@ FILTERS = {
     "moment": moment,
     "counted": pluralize,
     "size": size,
+    "duration": duration,
+    "finding_text": finding_text,
     "bound": format_limit,
     "short": short,
     "segment": quote_segment,

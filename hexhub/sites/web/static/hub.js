@@ -248,3 +248,32 @@ for (const live of document.querySelectorAll("[data-live]")) {
     }
   });
 }
+
+// A data-refresh element is requested again, and only its changed children are replaced.
+// Unlike an event stream, this continues after an error, and on any node behind a load balancer.
+for (const view of document.querySelectorAll("[data-refresh]")) {
+  const update = async () => {
+    const options = { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(8000) };
+    const response = await fetch(view.dataset.refresh, options);
+    if (response.redirected) return location.reload(); // the session has ended
+    const page = document.createElement("template");
+    page.innerHTML = await response.text();
+    for (const open of view.querySelectorAll("details[open]")) page.content.getElementById(open.id)?.setAttribute("open", "");
+    const fresh = [...page.content.querySelector("[data-refresh]").children];
+    const controls = () => [...view.querySelectorAll("a, summary, [tabindex]")];
+    const focused = controls().indexOf(document.activeElement);
+    fresh.forEach((child, at) => {
+      const shown = view.children[at], left = shown?.scrollLeft;
+      if (!shown) view.append(child);
+      else if (!shown.isEqualNode(child)) shown.replaceWith(child);
+      child.scrollLeft = left;
+    });
+    while (view.children.length > fresh.length) view.lastElementChild.remove();
+    controls()[focused]?.focus({ preventScroll: true });
+  };
+  const poll = async () => {
+    if (!document.hidden) document.getElementById("outdated").hidden = await update().then(() => true, () => false);
+    setTimeout(poll, 2000);
+  };
+  setTimeout(poll, 2000);
+}

@@ -26,6 +26,7 @@ MAILS = {
     "project_affected": "One of my projects has a new finding (advisory, retirement or rule)",
     "key_expiring": "An API key that I own or administer expires within a week",
     "hook_off": "A webhook is disabled after repeated failures",
+    "hub_problem": "A hub that I administer has a problem for 15 minutes, or it is resolved",
     "owner_added": "An owner is added to one of my packages",
     "owner_removed": "An owner is removed from one of my packages",
     "member_added": "I am added to an organization",

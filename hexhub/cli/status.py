@@ -1,0 +1,65 @@
+"""`hexhub status`: the overview's summary, from the node's stored results."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.diagnostics import finding_text
+from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.findings import backups, conditions
+from hexhub.findings.cluster import describe_cluster
+from hexhub.findings.finding import Finding
+from hexhub.formats.text.byte_counts import size
+
+
+@click.command()
+@as_json
+@click.pass_obj
+def status(options: Options, as_json: bool) -> None:
+    """Summarize the cluster, problems, mirror and backups.
+
+    Shows the stored results of the checks; `hexhub doctor` runs them again. Exit code 1: the hub
+    has a problem.
+    """
+    findings = [
+        finding_text.address_fix(options, Finding.from_json(each))
+        for each in options.request("GET", "/findings")["findings"]
+    ]
+    found = [each for each in conditions.group(findings) if each.impact != "note"]
+    backup = (each.message for each in reversed(findings) if each.about == backups.ABOUT)
+    summary = {
+        "status": conditions.summarize(found),
+        "cluster": describe_cluster(read_state(options)),
+        "mirror": _describe_mirror(options, found),
+        "backup": next(backup, "none is known on this node"),
+    }
+    lines = [f"{name.title() + ':':9}{text}" for name, text in summary.items()]
+    lines += (finding_text.describe_condition(options, each) for each in found)
+    rows = [
+        {name: getattr(each, name) for name in ("id", "impact", "title", "effect", "members")}
+        for each in found
+    ]
+    show({**summary, "conditions": rows}, as_json, "\n".join(lines))
+    if any(each.impact == "problem" for each in found):
+        raise click.exceptions.Exit(ExitCode.FAILURE)
+
+
+def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) -> str:
+    try:
+        stats = options.request("GET", "/mirror/stats")
+    except Failed as error:
+        return "disabled" if error.exit_code == ExitCode.INVALID else f"unknown: {error}"
+    cached, upstream = (
+        size(sum(each["bytes"] for each in stats["kept"].values())),
+        stats["upstream"],
+    )
+    states = [f"{each.title}." for each in found if each.cause.startswith("upstream")]
+    offline = ["The hub is offline."] * upstream["offline"]
+    return " ".join([f"{cached} cached from {upstream['url']}.", *(states or offline)])
+
+
+COMMANDS = (status,)

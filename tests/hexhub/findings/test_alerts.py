@@ -1,0 +1,153 @@
+"""Failing requests are never green, and only a lasting problem notifies the administrators."""
+
+from contextlib import AsyncExitStack
+
+import pytest
+from aiohttp.web import Response
+
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.webhooks import webhooks
+from hexhub.findings import conditions
+from hexhub.mail.text import render_email
+from hexhub.node import problem_alerts
+from hexhub.node.health_monitor import HealthMonitor
+from hexhub.runtime.task_runner import TaskStatus
+from hexhub.schema import Delivery, Mail
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.mirror.release_checks import add_rules, open_world
+from tests.support.polling import eventually
+
+pytestmark = pytest.mark.extended
+
+
+def shown(hub):
+    found = conditions.group(each for each in hub.findings.current() if each.check != "trust store")
+    return [(each.impact, each.id) for each in found if each.impact != "note"]
+
+
+def subjects(hub):
+    with hub.store.view() as view:
+        mails = [each for each in view.scan(Mail) if each.template == "hub_problem"]
+    return [render_email(m.template, m.values, hub.url).subject.partition(" - ")[2] for m in mails]
+
+
+async def after(minutes, *clients):
+    """Let time pass, with the checks before and after it. Every member then tries to notify."""
+    for seconds in (0, minutes * 60):
+        for each in clients:
+            each.clock.advance(seconds)
+        for each in clients:
+            await each.hub.checks.renew(60)
+    for each in clients:
+        await problem_alerts.task(each.hub).step()
+
+
+@pytest.fixture
+async def hub(tmp_path):
+    async with operated(tmp_path) as node:
+        yield node.hub
+
+
+async def test_a_lasting_problem_is_reported_once_a_day(hub):
+    await hub.user("mara")
+    await hub.user("root", admin=True)
+    hook = ("", "https://chat.example", "json", ["problem.*"], (b"", b""), hub.hub.now())
+    await hub.hub.store.transact(webhooks.add, OPERATOR, *hook)
+    for fails, minutes, count in [
+        *((1, 14, 0), (0, 5, 0), (1, 14, 0), (1, 2, 1), (1, 60, 1), (0, 1, 1), (0, 2, 2)),
+        *((1, 20, 2), (0, 5, 2), (1, 24 * 60, 3), (1, 48 * 60, 3)),
+    ]:
+        hub.hub.tasks.statuses["a"] = TaskStatus("a", failures=1, consecutive_failures=fails)
+        await after(minutes, hub)
+        assert len(subjects(hub.hub)) == count
+
+    kinds = ("Problem", "Resolved", "Problem")
+    assert subjects(hub.hub) == [f"{each}: The background task a fails" for each in kinds]
+    with hub.hub.store.view() as view:
+        events = [each.event for each in view.scan(Delivery)]
+    assert events == ["problem.detected", "problem.resolved", "problem.detected"]
+
+
+async def test_a_drain_is_maintenance_within_its_allowance(hub):
+    await hub.user("root", admin=True)
+    await hub.hub.node.drain()
+    for minutes, impact in ((119, "maintenance"), (2, "degraded")):
+        await after(minutes, hub)
+        assert ([each for each, _ in shown(hub.hub)], subjects(hub.hub)) == ([impact], [])
+        assert b'impact="problem"' not in (await hub.nobody.get("/metrics")).body
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path) as world:
+        for name in ("oak", "elm", "ash"):
+            world.upstream.publish(name, "1.0.0")
+        yield world
+
+
+def monitored(hub):
+    return hub.tasks.running([HealthMonitor(hub).task(), hub.checks.task()])
+
+
+async def wait_for(client, expected):
+    async def matches():
+        await client.advance(6)
+        return shown(client.hub) == expected
+
+    await eventually(matches, lambda: client.hub.findings.current())
+
+
+@pytest.mark.parametrize("status", [401, 403, 200, 429, 503])
+async def test_an_upstream_that_fails_valid_requests_is_never_green(world, status):
+    async def outage(_):
+        return Response(status=status, text="<p>No</p>", content_type="text/html")
+
+    node = await world.start("hub", upstream_retry_attempts="0")
+    client, get = node.hub, node.hub.nobody.get
+    await add_rules(node, "deny ash")
+    world.upstream.statuses["/packages/typo"] = 403
+    async with monitored(client.hub):
+        paths = ("packages/oak", "packages/typo", "tarballs/ash-1.0.0.tar")
+        assert [(await get(f"/repo/{each}")).status for each in paths] == [200, 404, 403]
+        await wait_for(client, [])
+        world.upstream.outage = outage
+        assert (await get("/repo/packages/elm")).status != 200
+        is_outage = status in (429, 503)
+        await wait_for(
+            client,
+            [("degraded", "upstream_outage") if is_outage else ("problem", "upstream_refuses")],
+        )
+        world.upstream.outage = None
+        await wait_for(client, [])
+
+
+@pytest.mark.release
+async def test_scaling_and_restarts_are_silent_and_a_cluster_notifies_once(world):
+    members, monitors = {}, {}
+    async with AsyncExitStack() as stack:
+        for name in "abcbc":
+            if name in monitors:
+                await monitors[name].aclose()
+            members[name] = client = (await world.start_member(name)).hub
+            monitors[name] = await stack.enter_async_context(AsyncExitStack())
+            await monitors[name].enter_async_context(monitored(client.hub))
+        await members["a"].user("root", admin=True)
+        await members["b"].hub.node.drain()
+        await after(20, *members.values())
+        assert (shown(client.hub), subjects(client.hub)) == ([("maintenance", "drained b")], [])
+
+        for each in members.values():
+            each.hub.tasks.statuses["x"] = TaskStatus("x", failures=1, consecutive_failures=1)
+        await after(20, *members.values())
+        assert subjects(client.hub) == ["Problem: The background task x fails"]
+
+
+async def test_each_cause_links_to_the_manual_and_precedes_its_consequences(hub):
+    names = list(conditions.CAUSES)
+    for name, cause in conditions.CAUSES.items():
+        path, _, anchor = cause.manual.partition("#")
+        page = await hub.nobody.get(f"/help/manual/{path}")
+        assert (page.status, not anchor or f'id="{anchor}"' in page.body.decode()) == (200, True), (
+            name
+        )
+        assert cause.explains <= set(names[names.index(name) + 1 :]), name
