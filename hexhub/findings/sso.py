@@ -23,7 +23,12 @@ GAPS = {
     "unmatched_scim_users": (
         "SCIM users without a matching account",
         "ask them to sign in with SSO; if they have, check that HEXHUB_OIDC_SCIM_CLAIM names the "
-        "claim that equals their externalId",
+        "claim that equals their externalId. A rehire whose account was deleted needs "
+        "`hexhub user resume NAME` first",
+    ),
+    "address_conflicts": (
+        "SCIM users whose address belongs to another account",
+        "have its user link SSO, or delete the obsolete account; suspend it if its user has left",
     ),
     "detached_accounts": ("Accounts detached from SCIM", "ask them to link SSO, or suspend them"),
     "restricted_accounts": (

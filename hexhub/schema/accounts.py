@@ -17,7 +17,11 @@ class Email(Value, kw_only=True):
     public: bool = False
 
 
-@schema.table("users", key=("username",), indexes={"email": ("verified_addresses",)})
+@schema.table(
+    "users",
+    key=("username",),
+    indexes={"email": ("verified_addresses",), "directory_sources": ("directory_sources",)},
+)
 class User(Record, kw_only=True):
     """A user account. `password_hash` is an argon2id PHC string, or None without a password."""
 
@@ -44,6 +48,12 @@ class User(Record, kw_only=True):
     def verified_addresses(self) -> tuple[str, ...]:
         """The user's verified email addresses."""
         return tuple(email.address for email in self.emails if email.verified)
+
+    @property
+    def directory_sources(self) -> tuple[str, ...]:
+        """The SCIM users that have deprovisioned this account through a match by address."""
+        found = {*self.suspended_by, *self.deprovisioned_by}
+        return tuple(sorted(each for each in found if each.startswith("scim:")))
 
     @property
     def primary(self) -> Email | None:

@@ -175,6 +175,8 @@ class Session(Record, kw_only=True):
     """The SSO provider's session ID (`sid`). Empty if the provider sent none."""
     created_at: datetime
     confirmed_at: datetime
+    round_trip_at: datetime | None = None
+    """When a provider that reports no authentication time last confirmed its own session."""
     expires_at: datetime
 
 

@@ -160,7 +160,16 @@ def digest(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-@schema.table("scim_users", key=("id",), indexes={"name": ("named",), "external": ("external",)})
+@schema.table(
+    "scim_users",
+    key=("id",),
+    indexes={
+        "name": ("named",),
+        "external": ("external",),
+        "mailboxes": ("mailboxes",),
+        "accounts": ("accounts",),
+    },
+)
 class ScimUser(Record, kw_only=True):
     """A user provisioned through SCIM. `ScimAccount` maps it to an account.
 
@@ -175,9 +184,36 @@ class ScimUser(Record, kw_only=True):
     active_removed: bool = False
     """Whether a PATCH removed `active` from a deactivated user, so that responses omit it."""
     attributes: dict[str, Any] = msgspec.field(default_factory=dict)
+    address_match: str | None = None
+    """The first account that verified this user's address (domain/accounts/address_matches.py)."""
+    exact_match: str | None = None
+    """The account of its `ScimAccount`, which no other user may match by address."""
+    reactivated_at: datetime | None = None
     version: int = 1
     created_at: datetime
     updated_at: datetime
+
+    @property
+    def address(self) -> str | None:
+        """The primary email address, else the first. A `userName` need not be a mailbox."""
+        found = [each for each in self.attributes.get("emails", ()) if each.get("value")]
+        chosen = next((each for each in found if each.get("primary")), found[0] if found else None)
+        return None if chosen is None else str(chosen["value"])
+
+    @property
+    def mailbox(self) -> str | None:
+        """The email address or, without one, a `userName` that has the form of one."""
+        return self.address or (self.user_name if "@" in self.user_name else None)
+
+    @property
+    def mailboxes(self) -> tuple[str, ...]:
+        """Sparse index value: the hash of the normalized mailbox."""
+        return (digest(self.mailbox.strip().lower()),) if self.mailbox else ()
+
+    @property
+    def accounts(self) -> tuple[str, ...]:
+        """Index values: the usernames of both matches."""
+        return tuple(sorted(filter(None, {self.address_match, self.exact_match})))
 
     @property
     def is_active(self) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import msgspec
 
 from cluster import Transaction
-from hexhub.domain.accounts import pending_members, users
+from hexhub.domain.accounts import address_matches, pending_members, users
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
@@ -230,5 +230,7 @@ def _change(tx: Transaction, user: User, address: str, now: datetime, **fields: 
 
 def _put(tx: Transaction, user: User, emails: tuple[Email, ...], now: datetime) -> User:
     changed = msgspec.structs.replace(user, emails=emails, updated_at=now)
+    address_matches.record(tx, user)
     tx.put(changed)
+    address_matches.record(tx, changed)
     return changed

@@ -36,6 +36,18 @@ def warn_of_role_change(tx: Transaction, organization: str, username: str) -> No
     _add_if_managed(tx, organization, username, notice)
 
 
+def warn_of_remaining_entries(tx: Transaction, user: User) -> None:
+    """Name the entries of an account that is being deleted."""
+    names = {user.username, *user.verified_addresses}
+    rows = (row for row in tx.scan(AppliedPart) if row.kind == KIND)
+    entries = [row.name for row in rows if row.name[1] in names or row.account == user.username]
+    if entries:
+        listed = ", ".join(f"{who} in {where}" for where, who in sorted(entries))
+        step = "Remove these entries. An email entry grants its role to the address's next holder."
+        notice = ChangeNotice(NoticeKind.MANAGED_ITEM, f"hub.yaml still lists {listed}.", step)
+        change_notices.add(tx, notice)
+
+
 def _add_if_managed(tx: Transaction, where: str, username: str, notice: ChangeNotice) -> None:
     def find(view: View) -> Iterator[ChangeNotice]:
         rows = [row for row in view.scan(AppliedPart) if row.kind == KIND and row.name[0] == where]

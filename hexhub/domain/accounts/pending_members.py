@@ -89,9 +89,11 @@ def grant_pending_roles(
 ) -> None:
     """Grant a user the pending roles of the `proven` usernames and email addresses.
 
+    An entry must also name the account itself, or a prune would not find it.
     A role stays pending if the organization has no free seat.
     """
-    for row in list(_of(tx, proven)):
+    own = {user.username, *user.verified_addresses}
+    for row in list(_of(tx, own.intersection(proven))):
         organization = tx.get(Organization, row.organization)
         if organization is None:
             tx.delete(row)

@@ -103,6 +103,17 @@ def confirm(tx: Transaction, session_id: str, now: datetime) -> None:
         tx.put(msgspec.structs.replace(row, confirmed_at=now))
 
 
+def record_round_trip(tx: Transaction, session_id: str, now: datetime) -> None:
+    """Record the weaker confirmation of an account that has no way to reauthenticate."""
+    if (row := tx.get(Session, session_id)) is not None:
+        tx.put(msgspec.structs.replace(row, round_trip_at=now))
+
+
+def has_recent_round_trip(session: Session, now: datetime) -> bool:
+    """Whether the weaker confirmation is still valid."""
+    return session.round_trip_at is not None and now - session.round_trip_at < CONFIRMED_FOR
+
+
 def is_recently_confirmed(session: Session, now: datetime) -> bool:
     """Whether the user authenticated recently enough for a sensitive action."""
     return now - session.confirmed_at < CONFIRMED_FOR

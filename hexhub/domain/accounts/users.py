@@ -9,6 +9,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import (
+    address_matches,
     bulk_revocation,
     credentials,
     memberships,
@@ -118,6 +119,7 @@ def create(
     chosen = {"old_email": None, "new_email": added}
     for action in ("email.primary", "email.public"):
         audit.record(tx, origin, action, chosen, now, user=username)
+    address_matches.record(tx, user)
     pending_members.grant_pending_roles(tx, origin, user, proven, now)
     return user
 

@@ -32,9 +32,10 @@ def find_notices(
 
 def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
     rows = [row for row in view.scan(AppliedPart) if row.kind == managed_members.KIND]
-    unbound = [row for row in rows if not row.account]
+    # Before 0.9.0, a username entry could be bound to another account, which no prune finds.
+    unbound = [row for row in rows if not (row.account and "@" in row.name[1])]
     managed = set(managed_members.resolve_managed(view, unbound).values())
-    managed.update((row.name[0], row.account) for row in rows if row.account)
+    managed.update((row.name[0], row.account) for row in rows if row.account and "@" in row.name[1])
     added = wanted[managed_members.KIND].keys() - {row.name for row in rows}
     managed.update(managed_members.resolve(view, name) for name in added)
     for (where,) in sorted(wanted["organization"]):
@@ -65,7 +66,12 @@ def _publishers(
             name = config_values.name_of(row)
             if name not in wanted["publisher"] and not get_managed(view, "publisher", name):
                 grant = grants.from_publisher(view, row)
-                limits = (("workflow", row.workflow), ("environment", row.environment))
+                limits = (
+                    ("workflow", row.workflow),
+                    ("environment", row.environment),
+                    ("issuer", row.issuer),
+                    *sorted(row.claims.items()),
+                )
                 details = "".join(f", {key} {value}" for key, value in limits if value)
                 yield _note(f"Unmanaged publisher: {grant.name}{details}.", grant.command)
 

@@ -11,8 +11,10 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import (
     bulk_revocation,
+    managed_members,
     offboarding,
     organizations,
+    orphaned_packages,
     users,
 )
 from hexhub.domain.accounts.effective_credentials import ACCOUNT
@@ -126,9 +128,10 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     owner.
     """
     user = users.find(tx, username)
-    if last := _sole_responsibility(tx, user):
+    if last := _sole_responsibility(tx, origin, user):
         who = f"{user.username} is" if origin.operator else "you are"
         raise Invalid({"username": f"{who} the last {last}"})
+    managed_members.warn_of_remaining_entries(tx, user)
     mail_queue.queue_for_users(
         tx, [user.username], "account_deleted", {"username": user.username}, now
     )
@@ -152,7 +155,7 @@ def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> Use
     )
 
 
-def _sole_responsibility(view: View, user: User) -> str | None:
+def _sole_responsibility(view: View, origin: Origin, user: User) -> str | None:
     """Describe a role of which the user is the last holder, or return None."""
     if users.is_last_administrator(view, user):
         return "administrator of this hub"
@@ -164,5 +167,6 @@ def _sole_responsibility(view: View, user: User) -> str | None:
             continue
         package = view.get(Package, PUBLIC, owned.package)
         if package and [row.level for row in owners.all_of(view, package)].count("full") == 1:
-            return f"full owner of the package {owned.package}"
+            step = f"; first run `{orphaned_packages.command(f'{PUBLIC}/{owned.package}')}`"
+            return f"full owner of the package {owned.package}{step * origin.operator}"
     return None

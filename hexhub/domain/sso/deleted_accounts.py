@@ -54,7 +54,9 @@ def _notice(view: View, username: str) -> ChangeNotice:
         return ChangeNotice(kind, text, "Deactivate the user at the identity provider.")
     text = f"{username} remains suspended, and cannot create another account with SSO."
     command = format_command("hexhub user resume", username)
-    return ChangeNotice(kind, text, f"To allow that, run: {command}", "note")
+    return ChangeNotice(
+        kind, text, f"For a rehire, even one that the directory reactivates, run: {command}", "note"
+    )
 
 
 def list_suspended(view: View) -> list[FormerUser]:

@@ -14,7 +14,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import emails, suspension, users
+from hexhub.domain.accounts import address_matches, emails, suspension, users
 from hexhub.domain.core import suspension_state, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import group_roles
@@ -168,6 +168,7 @@ def sync(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
 def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
     """Resume an account, and apply the address that the directory reported meanwhile."""
     user = suspension.resume(tx, origin, username, now)
+    address_matches.record(tx, user)
     sync(tx, origin, user.username, now)
     return users.find(tx, user.username)
 

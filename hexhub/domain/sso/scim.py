@@ -2,20 +2,20 @@
 
 An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM,
 recorded at each sign-in and re-check. Usernames and email addresses are reassigned, so they never
-establish a match. An address only suspends (`unlinked_accounts`).
+establish a match. An address only suspends (`address_matches`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from datetime import datetime
-from itertools import islice
+from datetime import datetime, timedelta
+from itertools import chain, islice
 from typing import Literal, TypeAlias, TypeVar
 
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import suspension, users
+from hexhub.domain.accounts import address_matches, suspension, users
 from hexhub.domain.core import scim_token, suspension_state, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
@@ -26,7 +26,6 @@ from hexhub.domain.sso import (
     managed_accounts,
     providers,
     removed_groups,
-    unlinked_accounts,
 )
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.errors import Invalid, NotFound, StateConflict
@@ -49,6 +48,9 @@ Provenance: TypeAlias = Literal["current", "replaced", "unknown"]
 
 GROUPS_MAX = group_roles.GROUPS_MAX // 3
 """The limit per user. Each group contributes up to three names for mappings."""
+
+REUSE_WINDOW = timedelta(days=7)
+"""A new `externalId` this soon after a reactivation is a newcomer's, and not a correction."""
 
 
 class Outdated(StateConflict):
@@ -168,69 +170,132 @@ def put_user(
         raise StateConflict("another user has this userName or externalId")
     _attribute_memberships(tx, issuer, row.id)
     row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
+    if before is not None:
+        before = _with_current_match(tx, before)
+        row = _inherit_matches(before, row, now)
     tx.put(row)
     if before is not None and before.external_id not in (None, row.external_id):
         _change_external_id(tx, origin, issuer, before, row, now)
     found = _require_accounts(tx, issuer, row)
-    if row.is_active:
-        returns = before is not None and not before.is_active
-        _resume_unlinked(tx, origin, issuer, row, now, search=returns and not found)
-    elif before is not None:
-        _suspend_unlinked(tx, origin, issuer, before, now)
+    _apply_to_address_match(tx, origin, issuer, row, row.is_active, now)
+    has_account = found or address_matches.account_of(tx, find_user(tx, row.id))
     if not found and row.is_active and row.external_id is not None:
         providers.register(tx, issuer)
-        if not deleted_accounts.find(tx, issuer, None, row.external_id, mailbox_of(row)):
+        if not (
+            has_account or deleted_accounts.find(tx, issuer, None, row.external_id, row.mailbox)
+        ):
             found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     for account in found:
         sync_account(tx, origin, issuer, account, row, now)
+    address_matches.record(tx, holder_of(tx, row))
     return row
 
 
 def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: datetime) -> None:
-    """Delete a SCIM user and suspend the matching account. Raises NotFound."""
-    row = find_user(tx, id)
+    """Delete a SCIM user and suspend the matching accounts. Raises NotFound."""
+    row = _with_current_match(tx, find_user(tx, id))
     tx.delete(row)
     for member in list(tx.find(ScimMember, "user", id)):
         tx.delete(member)
     _deprovision(tx, origin, issuer, row, now)
-    _suspend_unlinked(tx, origin, issuer, row, now)
+    _apply_to_address_match(tx, origin, issuer, row, False, now)
 
 
-def _suspend_unlinked(
-    tx: Transaction, origin: Origin, issuer: str, before: ScimUser, now: datetime
+def _with_current_match(tx: Transaction, row: ScimUser) -> ScimUser:
+    """An earlier release recorded no match, and a resumed account may belong to a new SCIM user."""
+    address_matches.record(tx, address_matches.account_of(tx, row) or holder_of(tx, row))
+    return find_user(tx, row.id)
+
+
+def _is_newcomer(before: ScimUser, row: ScimUser, now: datetime) -> bool:
+    """Okta reactivates a leaver for a newcomer with the same login, and then replaces the ID."""
+    is_recent = before.reactivated_at is not None and now - before.reactivated_at < REUSE_WINDOW
+    return before.external_id not in (None, row.external_id) and (is_recent or not before.is_active)
+
+
+def _inherit_matches(before: ScimUser, row: ScimUser, now: datetime) -> ScimUser:
+    """`sync_account` records the exact match again."""
+    match, at = before.address_match, before.reactivated_at
+    if _is_newcomer(before, row, now):
+        match = at = None
+    elif row.is_active and not before.is_active:
+        at = now
+    return msgspec.structs.replace(row, address_match=match, exact_match=None, reactivated_at=at)
+
+
+def _claims(urls: Iterable[str], row: ScimUser) -> list[str]:
+    return [claim_of(url, row.external_id) for url in urls if row.external_id]
+
+
+def _sources(view: View, issuer: str, row: ScimUser) -> list[str]:
+    """Return the suspension sources of a match by address, starting with the one to add.
+
+    The `externalId` identifies the user: a returning user can have a new ID, and Okta gives a
+    newcomer an old one.
+    """
+    claims = _claims(providers.urls(view, issuer), row)
+    return [suspension_state.DIRECTORY_USER + each for each in (*claims, digest(row.id))]
+
+
+def suspended_by_address(view: View, issuer: str, row: ScimUser) -> list[User]:
+    """Return the accounts that this directory user has suspended without an exact match."""
+    return address_matches.find(view, User, "directory_sources", _sources(view, issuer, row))
+
+
+def _apply_to_address_match(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, on: bool, now: datetime
 ) -> None:
-    if before.is_active and (user := holder_of(tx, before)):
-        unlinked_accounts.suspend(tx, origin, issuer, before, user, now)
+    sources = _sources(tx, issuer, row)
+    for user in suspended_by_address(tx, issuer, row) if on else ():
+        _set_active(tx, origin, user.username, True, now, sources)
+        address_matches.assign(tx, row.id, user.username, is_exact=False)
+    match = None if on else address_matches.account_of(tx, row)
+    if match is not None and not _has_exact_match(tx, issuer, row, match):
+        _set_active(tx, origin, match.username, False, now, sources)
 
 
-def _resume_unlinked(
-    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime, *, search: bool
-) -> None:
-    """With `search`, also find an account whose address the SCIM user no longer has."""
-    sources, holder = set(unlinked_accounts.sources_of(tx, issuer, row)), holder_of(tx, row)
+def _has_exact_match(view: View, issuer: str, leaving: ScimUser, user: User) -> bool:
+    """Every sign-in records a claim, and its digest does not lead to a SCIM user without a scan."""
+    claims = {each.claim for each in view.find(ScimAccount, "user", user.username)}
+    urls = providers.urls(view, issuer)
+    # A new directory may delete the users of a replaced one, although they have not left.
+    own = _claims([*urls, *providers.replaced(view, issuer)], leaving)
+    active = (row for row in (view.scan(ScimUser) if claims else ()) if row.is_active)
+    return any(
+        not claims.isdisjoint(each) for each in chain([own], (_claims(urls, r) for r in active))
+    )
 
-    def is_affected(user: User) -> bool:
-        return not sources.isdisjoint((*user.suspended_by, *user.deprovisioned_by))
 
-    found = [holder] if holder and is_affected(holder) else []
-    for user in found or list(filter(is_affected, tx.scan(User) if search else ())):
-        _reject_own_reactivation(tx, origin, user)
-        unlinked_accounts.lift(tx, origin, user, sources, now)
+def record_suspensions(tx: Transaction, issuer: str, ids: Sequence[str]) -> int:
+    """Record the matches behind 0.8.0's suspensions, for one batch. Returns how many are done."""
+    done = 0
+    for id in Budget(tx).take(ids):
+        done += 1
+        for user in suspended_by_address(tx, issuer, row) if (row := tx.get(ScimUser, id)) else ():
+            tx.put(msgspec.structs.replace(find_user(tx, id), address_match=user.username))
+    return done
 
 
 def sync_account(
     tx: Transaction, origin: Origin, issuer: str, account: ScimAccount, row: ScimUser, now: datetime
 ) -> None:
     """Apply all that the directory has said about a user, whichever part has changed."""
-    _set_active(tx, origin, account, row.is_active, now)
+    user = tx.get(User, account.username)
+    outranked = user.directory_sources if user else ()
+    _set_active(
+        tx, origin, account.username, row.is_active, now, (suspension_state.SCIM, *outranked)
+    )
+    address_matches.assign(tx, row.id, account.username, is_exact=True)
     set_groups(tx, issuer, row.id, account.username, now)
-    managed_accounts.record_scim_address(tx, origin, account.username, address_of(row), now)
+    managed_accounts.record_scim_address(tx, origin, account.username, row.address, now)
 
 
 def _change_external_id(
     tx: Transaction, origin: Origin, issuer: str, before: ScimUser, row: ScimUser, now: datetime
 ) -> None:
     """Handle a new `externalId`. An account without an SSO link follows its SCIM user."""
+    if is_newcomer := _is_newcomer(before, row, now):
+        _apply_to_address_match(tx, origin, issuer, before, False, now)
     account = account_of(tx, issuer, before)
     if account is not None and row.external_id is not None:
         claim = claim_of(issuer, row.external_id)
@@ -238,9 +303,7 @@ def _change_external_id(
         if target is not None and target.username == account.username:
             tx.delete(account)
             return
-        # Okta reactivates a deprovisioned user when a newcomer gets the same login.
-        is_reused = row.is_active and not before.is_active
-        if is_reused:
+        if is_newcomer and row.is_active:
             for member in list(tx.find(ScimMember, "user", row.id)):
                 tx.delete(member)
         elif target is None and identities.of_user(tx, account.username) is None:
@@ -264,7 +327,7 @@ def deprovision_account(
     """Suspend an account whose SCIM user no longer exists, and remove its groups."""
     # Groups first, so that the suspension does not offboard from their organizations again.
     group_roles.withdraw_all(tx, account.username, now)
-    _set_active(tx, origin, account, False, now)
+    _set_active(tx, origin, account.username, False, now)
     managed_accounts.forget_addresses(tx, account.username, now)
 
 
@@ -273,7 +336,7 @@ def _create_account(
 ) -> list[ScimAccount]:
     """Create an account to link at the first sign-in, unless the name or email is unavailable."""
     username = identities.username_from(row.user_name)
-    address = mailbox_of(row)
+    address = row.mailbox
     if address is not None and validation.address(address) is None:
         managed_accounts.release(tx, origin, address, now)
     name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
@@ -288,36 +351,37 @@ def _create_account(
     return [account]
 
 
-def address_of(row: ScimUser) -> str | None:
-    """Return the primary email address, else the first. A `userName` need not be a mailbox."""
-    found = [each for each in row.attributes.get("emails", ()) if each.get("value")]
-    chosen = next((each for each in found if each.get("primary")), found[0] if found else None)
-    return None if chosen is None else str(chosen["value"])
-
-
-def mailbox_of(row: ScimUser) -> str | None:
-    """Return the email address or, without one, a `userName` that has the form of one."""
-    return address_of(row) or (row.user_name if "@" in row.user_name else None)
-
-
 def holder_of(view: View, row: ScimUser) -> User | None:
     """Return the account that has verified a SCIM user's address."""
-    address = (mailbox_of(row) or "").strip()
+    address = (row.mailbox or "").strip()
     return users.find_by_address(view, address) if address else None
 
 
 def _set_active(
-    tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    username: str,
+    on: bool,
+    now: datetime,
+    sources: Sequence[str] = (suspension_state.SCIM,),
 ) -> None:
-    """Add or lift the SCIM suspension of an account."""
-    user = tx.get(User, account.username)
-    if user is None:
+    """Lift the suspensions of all these sources, or add that of the first."""
+    if (user := tx.get(User, username)) is None:
         return
+    withheld = set(user.deprovisioned_by)
     if on:
         _reject_own_reactivation(tx, origin, user)
-        suspension.lift(tx, origin, account.username, suspension_state.SCIM, now)
+        if withheld.intersection(sources):
+            tx.put(
+                msgspec.structs.replace(user, deprovisioned_by=(*sorted(withheld - {*sources}),))
+            )
+        for source in sources:
+            suspension.lift(tx, origin, username, source, now)
+    elif sources[0] != suspension_state.SCIM and users.is_last_administrator(tx, user):
+        # An address is too little evidence to lock everyone out. `sso_status` reports this.
+        tx.put(msgspec.structs.replace(user, deprovisioned_by=(*sorted({*withheld, sources[0]}),)))
     else:
-        suspension.add(tx, origin, account.username, suspension_state.SCIM, now)
+        suspension.add(tx, origin, username, sources[0], now)
 
 
 def _reject_own_reactivation(view: View, origin: Origin, user: User) -> None:
@@ -362,7 +426,7 @@ def sync_addresses(tx: Transaction, issuer: str, ids: Sequence[str], now: dateti
     for id in Budget(tx).take(ids):
         done += 1
         if (row := tx.get(ScimUser, id)) and (account := account_of(tx, issuer, row)):
-            origin, address = scim_token.ORIGIN, address_of(row)
+            origin, address = scim_token.ORIGIN, row.address
             managed_accounts.record_scim_address(tx, origin, account.username, address, now)
     return done
 
@@ -371,7 +435,7 @@ def has_outdated_address(view: View, issuer: str, row: ScimUser) -> bool:
     """Whether an active SCIM user's address has yet to reach the account."""
     account = account_of(view, issuer, row) if row.is_active else None
     return account is not None and managed_accounts.needs_scim_address(
-        view, account.username, address_of(row)
+        view, account.username, row.address
     )
 
 
@@ -552,7 +616,7 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
     if person is not None and before is not None:
         # The SCIM user moves to this account, so nothing would deprovision the previous one.
         if identities.of_user(tx, before.username) is None:
-            _set_active(tx, OPERATOR, before, False, now)
+            _set_active(tx, OPERATOR, before.username, False, now)
         group_roles.apply(tx, before.username, (), group_roles.SCIM, now)
         managed_accounts.record_scim_address(tx, OPERATOR, before.username, None, now)
     if person is None and look_up(tx, ScimUser, "external", claim):

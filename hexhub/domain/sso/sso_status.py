@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import address_matches, users
 from hexhub.domain.core import encryption, scim_token
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
 from hexhub.domain.sso import (
@@ -47,6 +47,8 @@ class Status:
     deprovisioned_administrators: list[Entry] = field(default_factory=list)
     """Accounts that SCIM left active, because each was the hub's last administrator."""
     suspended_deleted_accounts: list[Entry] = field(default_factory=list)
+    address_conflicts: list[Entry] = field(default_factory=list)
+    """SCIM users whose deactivation would miss the account that has their address."""
 
 
 def status(
@@ -74,6 +76,7 @@ def status(
             Entry(row.username, f"suspended by {' and '.join(row.suspended_by)}")
             for row in deleted_accounts.list_suspended(view)
         ],
+        _conflicts(view, issuer),
     )
     return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
 
@@ -107,8 +110,35 @@ def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime
 
 def _unmatched(view: View, issuer: str) -> Iterator[Entry]:
     for row in view.scan(ScimUser):
-        if scim.account_of(view, issuer, row) is None:
+        if scim.account_of(view, issuer, row) is None and _may_have_access(view, issuer, row):
             yield Entry(row.user_name, _why_unmatched(view, issuer, row))
+
+
+def _may_have_access(view: View, issuer: str, row: ScimUser) -> bool:
+    """A directory retains its leavers, which are no gap unless an account of theirs is active."""
+    if row.is_active or scim.earlier_issuer(view, issuer, None, row.external_id):
+        return True
+    accounts = filter(None, (address_matches.account_of(view, row), scim.holder_of(view, row)))
+    return any(
+        not any(other.is_active for other in address_matches.of_account(view, each.username))
+        for each in accounts
+        if not each.disabled
+    )
+
+
+def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
+    rows, urls = list(view.scan(ScimUser)), providers.urls(view, issuer)
+    exact = {each.username for row in rows for each in scim.matches(view, urls, row)}
+    owners = {row.address_match: row for row in rows if row.is_active}
+    for row in rows:
+        holder = scim.holder_of(view, row)
+        if holder is None or holder.disabled or (name := holder.username) in exact:
+            continue
+        match, owner = address_matches.account_of(view, row), owners.get(name)
+        if match and match.username != name and (row.is_active or owner is None):
+            yield Entry(row.user_name, f"matches {match.username}, but {name} now has its address")
+        elif row.is_active and owner and owner.id != row.id:
+            yield Entry(row.user_name, f"{name} has its address, but matches {owner.user_name}")
 
 
 def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
@@ -117,8 +147,10 @@ def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
         return "its account belongs to an earlier issuer URL"
     if not row.is_active:
         return f"deactivated, {reason}"
-    if name := deleted_accounts.find(view, issuer, None, row.external_id, scim.mailbox_of(row)):
-        return f"its deleted account {name} remains suspended"
+    if name := deleted_accounts.find(view, issuer, None, row.external_id, row.mailbox):
+        return f"its deleted account {name} remains suspended; for a rehire, run `hexhub user resume {name}`"
+    if match := address_matches.account_of(view, row):
+        return f"{reason}; it matches {match.username} only by email address"
     # An active user would otherwise have received an account.
     return f"{reason}, and its username or email is taken or invalid" if row.external_id else reason
 
@@ -131,8 +163,8 @@ def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
     by_address = {
         holder.username: row
         for row in sorted(rows, key=lambda row: row.is_active)  # an active user takes precedence
-        if (holder := scim.holder_of(view, row))
-    }
+        if (holder := scim.holder_of(view, row)) and not address_matches.account_of(view, row)
+    } | {row.address_match: row for row in rows if row.address_match}
     accounts, administrators = [], []
     for user in view.scan(User):
         if user.disabled or user.username in controlled:
@@ -144,7 +176,7 @@ def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
             reason = "deprovisioned by SCIM, but left active as the last administrator"
             administrators.append(Entry(user.username, reason))
         elif row is None:
-            reason = "no SCIM user has its email address"
+            reason = "no SCIM user matches it by email address"
         elif has_left:
             reason = f"has the email address of the deactivated SCIM user {row.user_name}"
         elif scim.matches(view, providers.replaced(view, issuer), row):

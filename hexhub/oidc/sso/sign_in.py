@@ -83,7 +83,7 @@ class Provider:
             "max_age": str(MAX_AGE_S),
         }
         if again:
-            parameters |= {"prompt": "login", "max_age": "0"}
+            parameters |= {"prompt": "login", "max_age": "1"}  # Glewlwyd rejects 0
         if settings.prompt_consent and "offline_access" in _scopes(settings, found):
             parameters["prompt"] = (
                 "login consent" if again else "consent"
@@ -259,7 +259,7 @@ def _person(
         return value.strip() if fine and isinstance(value, str) else ""
 
     since, moment = None, claims.get("auth_time")
-    if isinstance(moment, int | float) and not isinstance(moment, bool):
+    if isinstance(moment, int | float) and not isinstance(moment, bool) and moment > 0:
         with contextlib.suppress(ValueError, OverflowError, OSError):
             since = datetime.fromtimestamp(moment, UTC)
     return ProviderUser(

@@ -51,6 +51,7 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     unattributed_groups: [{name: str, reason: str}],
     uncontrolled_accounts: [{name: str, reason: str}],
     deprovisioned_administrators: [{name: str, reason: str}],
+    address_conflicts: [{name: str, reason: str}],
     suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
 async def status(call: Call) -> object:

@@ -73,8 +73,10 @@ async def apply(
     ]
     # The file's own changes are not manual ones.
     entries = [each for each in collected.entries if each.kind is not NoticeKind.MANAGED_ITEM]
-    unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
-    await _report(hub, [*entries, Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged)])
+    if prune or changes:  # a cron job with a partial file must stay quiet
+        unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
+        entries.append(Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged))
+    await _report(hub, entries)
     await apply_warnings.add_warnings(hub, changes, wanted["member"], now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
 

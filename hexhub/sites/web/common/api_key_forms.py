@@ -11,9 +11,13 @@ from hexhub.domain.projects import projects
 from hexhub.errors import Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
-from hexhub.schema import Key, KeyUse
+from hexhub.schema import Key, KeyUse, Membership
 from hexhub.sites.shared.accounts import key_warnings
-from hexhub.sites.web.common.form_pipelines import form_text
+from hexhub.sites.web.common.form_pipelines import (
+    form_text,
+    require_reauthentication,
+    require_session,
+)
 from hexhub.sites.web.common.formatting import ago, pluralize
 
 if TYPE_CHECKING:
@@ -103,3 +107,16 @@ def idempotent_secret(call: Call) -> tuple[str, Key | None]:
 def project_name(organization: str, given: str) -> str:
     """Validate a project name, which may start with its organization. Raises Invalid."""
     return projects.project_name(given.lower().removeprefix(f"{organization}/"))
+
+
+def confirmed(call: Call, permissions: list[dict[str, str | None]]) -> list[dict[str, str | None]]:
+    """Return a personal key's permissions. Raises ReauthenticationRequired if they administer."""
+    user = require_session(call)[0]
+    with call.hub.store.view() as view:
+        roles = (each.role for each in view.find(Membership, "user", user.username))
+        administers = user.admin or "admin" in roles
+    for each in permissions:
+        writes = each["domain"] == "api" and each.get("resource") != "read"
+        if each["domain"] in ("admin", "hub") or (writes and administers):
+            require_reauthentication(call)
+    return permissions

@@ -41,6 +41,32 @@ PAGES_OF_FORMS = (
     (re.compile(r"(/dashboard/[a-z]+)/.*"), r"\1"),
 )
 """Maps form action paths to the pages that contain the forms."""
+ROUND_TRIP_ROUTES = frozenset(
+    (
+        *("/oauth/authorize", "/oauth/device", "/oauth/device/authorize"),
+        *("/dashboard/keys", "/setup/key"),
+        *(f"/dashboard/security/{step}" for step in ("begin", "setup", "confirm")),
+    )
+)
+"""The routes for a first credential, for which a round trip to the SSO provider is enough."""
+
+
+class ReauthenticationRequired(Exception):
+    """A request to one of `ROUND_TRIP_ROUTES` would grant administrative access."""
+
+
+def require_reauthentication(call: Call) -> None:
+    """Raise ReauthenticationRequired if the session has only made a round trip."""
+    if not sessions.is_recently_confirmed(require_session(call)[1], call.now):
+        raise ReauthenticationRequired
+
+
+def _is_confirmed(call: Call) -> bool:
+    session = require_session(call)[1]
+    return sessions.is_recently_confirmed(session, call.now) or (
+        call.route.pattern in ROUND_TRIP_ROUTES
+        and sessions.has_recent_round_trip(session, call.now)
+    )
 
 
 def _page_of_form(call: Call) -> str:
@@ -69,12 +95,12 @@ async def form_pipeline(
             browser_sessions.ensure_visitor_cookie(call)
         if allow.credentials and call.session is None:
             return _redirect_with_return("/login", call, page_of, sent)
-        if allow is RECENTLY_AUTHENTICATED and not sessions.is_recently_confirmed(
-            require_session(call)[1], call.now
-        ):
+        if allow is RECENTLY_AUTHENTICATED and not _is_confirmed(call):
             return _redirect_with_return("/login/confirm", call, page_of, sent)
         try:
             response = await handler(call)
+        except ReauthenticationRequired:
+            return _redirect_with_return("/login/confirm", call, page_of, sent)
         except lockouts.ConfirmationRequired as warning:
             back = page_of(call)
             return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))

@@ -98,7 +98,9 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
             call.origin,
             f"user:{require_session(call)[0].username}",
             f"setup {call.now:%Y-%m-%d %H:%M:%S}",
-            api_key_forms.preset_permissions(call, preset, organization),
+            api_key_forms.confirmed(
+                call, api_key_forms.preset_permissions(call, preset, organization)
+            ),
             call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
             hub.secret_hash(secret),
             call.now,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
@@ -30,6 +31,7 @@ routes = Routes(form_pipeline)
 
 ROLES = ("read", "write", "admin")
 ADDRESSES_MAX = 50
+QUOTES = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e\xab\xbb"
 
 
 async def _page(
@@ -79,11 +81,18 @@ async def change(call: Call) -> StreamResponse:
 
 def _split_addresses(text: str) -> list[str]:
     """Also accept a list from an email client, with entries such as `Nora Lee <nora@example.org>`."""
+    visible = "".join(each for each in text.lower() if unicodedata.category(each) != "Cf")
+    visible = re.sub(
+        '"[^"]{0,200}"', lambda quoted: quoted[0] if "@" in quoted[0] else " ", visible
+    )
     found: list[str] = []
-    for entry in re.split("[,;]", re.sub('"[^"@]{0,200}"', " ", text.lower())):
-        words = re.findall(r"[^\s<>]+", entry)
-        found += (each for each in words if "@" in each or "<" not in entry)
-    return list(dict.fromkeys(found))
+    for line in reversed(re.split(r"[;\r\n]", visible)):
+        is_name = False
+        for word in reversed(re.findall(r"<|[^\s,<>]+", line)):
+            is_name = word == "<" or (is_name and "@" not in word)
+            if not is_name and (address := word.strip(QUOTES)):
+                found.append(address)
+    return list(dict.fromkeys(reversed(found)))
 
 
 async def _invite_all(call: Call, found: Organization, addresses: list[str]) -> Response:

@@ -20,6 +20,7 @@ from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
     form_text,
+    require_reauthentication,
     require_session,
 )
 from hexhub.sites.web.sign_in import consent
@@ -119,6 +120,8 @@ async def submit_consent(call: Call) -> StreamResponse:
     if form_text(call, "decision") != "approve":
         await store.transact(device_codes.deny, row.user_code, user.username, call.now)
         return pages.page("sign_in/device_done.html", approved=False)
+    if row.client == scopes.CLI_CLIENT_ID:
+        require_reauthentication(call)
     chosen = tuple(scope for scope in row.scopes if f"scope:{scope}" in call.body)
     session = sessions.new_oauth_session(
         f"user:{user.username}",

@@ -233,12 +233,22 @@ def confirm_form(
         password=password,
         factor=factor is not None,
         mail=_may_mail(call),
+        has_round_trip=sessions.has_recent_round_trip(require_session(call)[1], call.now),
     )
 
 
 def has_password(call: Call) -> bool:
     """Whether the signed-in user has a password and password sign-in is enabled."""
     return require_session(call)[0].password_hash is not None and call.hub.password_sign_in
+
+
+def can_confirm_locally(call: Call) -> bool:
+    """Whether the user has a password, 2FA or email. A mail server counts even while it fails."""
+    hub, user = call.hub, require_session(call)[0]
+    voters = hub.settings.published().voter_rows
+    has_smtp = hub.sender.enabled or any(row.values["SMTP_URL"].text for row in voters)
+    with hub.store.view() as view:
+        return has_password(call) or has_smtp or two_factor.enabled(view, user.username) is not None
 
 
 def _may_mail(call: Call) -> bool:

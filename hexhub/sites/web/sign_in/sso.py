@@ -173,20 +173,23 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
 async def _reauthenticate(
     call: Call, pending: PendingSignIn, person: ProviderUser, identity: Identity | None
 ) -> StreamResponse:
-    """Complete reauthentication, provided that the provider prompted for credentials."""
+    """Complete reauthentication if the provider prompted for credentials, or no method can."""
     user, session = require_session(call)
     name = require_provider(call).name
     if identity is None or identity.username != user.username:
         message = f"This {name} account is not linked to {user.username}."
         cause = "reauthentication returned a different identity"
         return _reject(call, pending, message, cause, 401, username=user.username)
-    if person.signed_in_at is None or person.signed_in_at < pending.at - CLOCK_SKEW_MAX:
+    confirm = sessions.confirm
+    if person.signed_in_at is None and not login.can_confirm_locally(call):
+        confirm = sessions.record_round_trip
+    elif person.signed_in_at is None or person.signed_in_at < pending.at - CLOCK_SKEW_MAX:
         message = f"{name} did not ask you to reauthenticate. Use another method."
         cause = "the provider ignores prompt=login, or sends no auth_time"
         return _reject(call, pending, message, cause, 401, username=user.username)
     if identity.lapsed_at is not None:
         await record_sign_in(call, person, user.username)
-    await call.hub.store.transact(sessions.confirm, session.id, call.now)
+    await call.hub.store.transact(confirm, session.id, call.now)
     return pages.redirect(pending.back)
 
 

@@ -87,7 +87,9 @@ async def _require_unsuspended(call: Call, person: ProviderUser) -> None:
     if name := await table_scans.read_in_thread(call.hub.store, find):
         cause = "the user's deleted or unlinked account is suspended; use hexhub user resume"
         call.hub.auth.sso.failures.record(cause, call.now, name)
-        raise Forbidden("Your access to this hub is suspended. Contact an administrator.")
+        raise Forbidden(
+            "Your access to this hub is suspended. Ask an administrator to resume your former account."
+        )
 
 
 async def record_sign_in(call: Call, person: ProviderUser, username: str) -> bool:
@@ -234,7 +236,7 @@ async def ask_for_account(call: Call) -> StreamResponse:
         return pages.redirect("/login")
     if call.session is not None:
         return pages.redirect("/login/sso/link")
-    username = identities.username_from(newcomer.person.username)
+    username = identities.username_from(_name(newcomer.person))
     return _account_form(call, newcomer.back, username, newcomer.person.address, {})
 
 

@@ -108,7 +108,7 @@ async def create(call: Call) -> StreamResponse:
                 call.origin,
                 f"user:{require_session(call)[0].username}",
                 form_text(call, "name"),
-                _permissions(call),
+                api_key_forms.confirmed(call, _permissions(call)),
                 call.now + timedelta(days=days) if days else None,
                 hub.secret_hash(secret),
                 call.now,

@@ -1,13 +1,17 @@
 """Suspensions of accounts that are not linked to SSO, or that are deleted."""
 
-import pytest
+from functools import partial
 
-from hexhub.domain.accounts import suspension, users
+import pytest
+from msgspec.structs import replace
+
+from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.findings.sso import check_deprovisioning
-from hexhub.schema import FormerUser, Identity, ScimAccount
+from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser
 from hexhub.sites.shared.accounts import sso_status
+from hexhub.tasks import sso_group_roles
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.hexhub.sites.scim.directory import PASSWORD, running_directory
@@ -145,3 +149,36 @@ async def test_a_token_without_an_email_claim_does_not_evade_a_suspension(scim, 
         form = "/login/sso/account"
         page = await browser.send(form, form, username="olaf2", email="new@example.org")
     assert page.status == 403
+
+
+@pytest.mark.parametrize("second", ["account", "directory user"])
+async def test_the_first_match_lasts_and_a_second_is_reported(scim, second):
+    olaf = await scim.hub.user("olaf", address="private@example.org")
+    id = await scim.add("olaf", None)
+    await operate(scim.hub, partial(emails.add, verified=True), "olaf", ADDRESS)
+    if second == "account":
+        await operate(scim.hub, emails.remove, "olaf", ADDRESS)
+        other = await scim.hub.user("manager", address=ADDRESS)
+    else:
+        id = await scim.add("olaf", "2", userName="olaf-admin")
+    assert len(await listed(scim, "address_conflicts")) == 1
+    await leave(scim, id, "deactivate")
+    assert await works(olaf) == (second != "account")
+    assert second != "account" or await works(other)
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_the_matches_and_suspensions_of_0_8_are_recorded(scim, has_left):
+    olaf, store = await scim.hub.user("olaf", address=ADDRESS), scim.hub.hub.store
+    id = await scim.add("olaf", "1")
+    await update(scim, id, active=not has_left)
+    await store.transact(lambda tx: tx.put(replace(tx.get(ScimUser, id), address_match=None)))
+
+    await sso_group_roles.record_address_matches(store, scim.hub.hub.auth.sso.settings.issuer)
+
+    with store.view() as view:
+        assert view.get(ScimUser, id).address_match == "olaf"
+    assert await works(olaf) != has_left
+    await operate(scim.hub, accounts.resume, "olaf")
+    await leave(scim, id, "delete")
+    assert not await works(olaf)

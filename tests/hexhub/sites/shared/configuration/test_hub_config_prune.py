@@ -13,6 +13,7 @@ from hexhub.errors import Invalid
 from hexhub.formats.configuration import hub_config_file
 from hexhub.schema import AppliedPart
 from hexhub.sites.shared.configuration import hub_config as service
+from tests.hexhub.cli.commands import operated
 from tests.hexhub.sites.shared.configuration.random_configs import Choices, without_secrets
 
 ACME = "organizations: {acme: {members: {mara: admin}, %s}}"
@@ -133,3 +134,13 @@ async def test_pruning_an_issuer_does_not_delete_unmanaged_publishers(hub):
     await apply(hub, issuer)
     with pytest.raises(Invalid, match="hexpm/core uses this issuer"):
         await apply(hub, "rules: [deny oak]", prune=True)
+
+
+async def test_an_unchanged_apply_is_quiet_and_a_deletion_names_its_entries(tmp_path):
+    (file := tmp_path / "hub.yaml").write_text("organizations: {acme: {members: {alex: admin}}}")
+    async with operated(tmp_path / "hub") as node:
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        await node.hub.user("alex")
+        runs = [await node("apply", "-f", str(file), *more) for more in ((), (), ("--prune",))]
+        assert ["Unmanaged" in each.err for each in runs] == [True, False, True]
+        assert "still lists alex in acme" in (await node("user", "delete", "alex", "--yes")).err

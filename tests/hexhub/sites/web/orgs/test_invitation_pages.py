@@ -9,6 +9,7 @@ import pytest
 from hexhub.domain.accounts import invitations, organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import AuditRecord, Invitation, Mail, User
+from hexhub.sites.web.orgs.invitations import _split_addresses
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sites.web.orgs.invitation_links import NEW, PASSWORD, link_for
@@ -142,3 +143,16 @@ async def test_several_addresses_are_invited_and_a_refused_one_remains_in_the_fo
     for typed in (" , ", " ".join(f"u{number}@example.org" for number in range(51))):
         page = await browser.send(path, path, email=typed, role="write")
         assert ("Enter 1 to 50 email addresses" in page.text, len(pending(hub))) == (True, 3)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "'nora@example.org'; 'o'neil@example.org'",
+        '"nora@example.org","o\'neil@example.org"',
+        "\ufeffnora\u200b@example.org\r\n\r\n\u201co'neil@example.org\u201d\xa0",
+        'Lee, Nora <nora@example.org>, "Neil; O" <O\'Neil@example.org>',
+    ],
+)
+def test_a_pasted_list_equals_a_clean_one(text):
+    assert _split_addresses(text) == ["nora@example.org", "o'neil@example.org"]

@@ -13,7 +13,7 @@ from joserfc.jwk import RSAKey
 from msgspec import structs
 
 from hexhub.backup import reencryption
-from hexhub.domain.accounts import emails, organizations, pending_members, suspension
+from hexhub.domain.accounts import emails, organizations, pending_members, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.schema import Email, Identity, Membership, User
@@ -147,7 +147,7 @@ async def test_sensitive_pages_reauthenticate_at_the_provider(hub, acme, browser
     page = await visit(browser, acme, again)
     assert page.status == 401
     assert "did not ask you to reauthenticate" in page.text
-    assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "0")
+    assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "1")
     acme.override = {"sub": "2"}
     assert (await visit(browser, acme, again)).status == 401
     assert (await browser.get("/dashboard/delete")).status == 303
@@ -168,6 +168,39 @@ async def test_a_second_factor_reauthenticates_when_auth_time_is_missing(hub, ac
     page = await browser.submit(page, "/login/confirm/code", code=code(hub, secret))
     assert page.status == 303
     assert (await browser.get("/dashboard/delete")).status == 200
+
+
+@pytest.mark.parametrize("claims", [{}, {"auth_time": 0}])
+async def test_a_round_trip_confirms_only_a_first_credential(hub, acme, browser, claims):
+    acme.asks_again, acme.override, keys = False, claims, "/dashboard/keys"
+    await visit(browser, acme)
+    await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
+    assert (await browser.send(keys, keys, name="a", preset="fetch")).status == 303
+
+    await visit(browser, acme, "/login/sso?again")
+
+    assert (await browser.send(keys, keys, name="a", preset="fetch")).status == 200
+    assert (await browser.get("/oauth/device")).status == 200
+    for fields in ({"preset": "publish"}, {"preset": "custom", "admin": "admin:read"}):
+        assert "/login/confirm" in (await browser.send(keys, keys, name="b", **fields)).location
+    assert "Set up two-factor" in (await browser.open("/dashboard/delete")).text
+    begun = await browser.send("/dashboard/security", "/dashboard/security/begin")
+    assert (await browser.get(begun.location)).status == 200
+    hub.clock.advance(3600)
+    assert (await browser.get("/oauth/device")).status == 303
+
+
+@pytest.mark.parametrize("method", ["2FA", "email"])
+async def test_a_round_trip_does_not_replace_another_method(
+    hub, acme, browser, monkeypatch, method
+):
+    acme.asks_again = False
+    await visit(browser, acme)
+    if method == "2FA":
+        await second_factor(hub, "mara")
+    else:
+        monkeypatch.setattr(type(hub.hub.sender), "enabled", True)
+    assert (await visit(browser, acme, "/login/sso?again")).status == 401
 
 
 async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, browser):

@@ -1,0 +1,77 @@
+"""Records which account has verified a SCIM user's email address.
+
+Addresses are renamed and reassigned, so the first match lasts. It lets the directory suspend the
+account (domain/sso/scim.py), and never links an identity or grants a role.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, TypeVar
+
+from msgspec.structs import replace
+
+from hexhub.domain.core import cluster_version, suspension_state
+from hexhub.domain.core.budget import Budget
+from hexhub.schema import ScimUser, User, digest
+
+if TYPE_CHECKING:
+    from cluster import Transaction, View
+
+R = TypeVar("R", ScimUser, User)
+
+
+def find(view: View, record: type[R], index: str, values: Iterable[str]) -> list[R]:
+    """Look up rows in an index of schema 8, which is named after its property."""
+    wanted = set(values)
+    if cluster_version.all_members_run(view, "0.9.0"):
+        return [row for value in sorted(wanted) for row in view.find(record, index, value)]
+    return [row for row in view.scan(record) if not wanted.isdisjoint(getattr(row, index))]
+
+
+def of_account(view: View, username: str) -> list[ScimUser]:
+    """Return the SCIM users that match an account, exactly or by address."""
+    return find(view, ScimUser, "accounts", [username])
+
+
+def account_of(view: View, row: ScimUser) -> User | None:
+    """Return the account that a SCIM user matches by address. Usernames are never reused."""
+    return view.get(User, row.address_match) if row.address_match else None
+
+
+def find_new_match(view: View, user: User) -> ScimUser | None:
+    """An account belongs to one active SCIM user, and a leaver's never passes to a newcomer."""
+    rows = find(view, ScimUser, "mailboxes", map(digest, user.verified_addresses))
+    free = [row for row in rows if row.is_active and account_of(view, row) is None]
+    if not free or user.directory_sources or suspension_state.SCIM in user.suspended_by:
+        return None
+    if any(row.is_active for row in of_account(view, user.username)):
+        return None
+    # A second login, such as an administrative one, can share its owner's mailbox.
+    return min(
+        free, key=lambda r: (r.user_name.lower() not in user.verified_addresses, r.created_at)
+    )
+
+
+def record(tx: Transaction, user: User | None) -> None:
+    """Call this before and after an address changes, in case an earlier release set it."""
+    if user is not None and (row := find_new_match(tx, user)):
+        assign(tx, row.id, user.username, is_exact=False)
+
+
+def record_batch(tx: Transaction, usernames: Sequence[str]) -> int:
+    """Record the matches of one batch of these accounts. Returns how many are done."""
+    done = 0
+    for username in Budget(tx).take(usernames):
+        done += 1
+        record(tx, tx.get(User, username))
+    return done
+
+
+def assign(tx: Transaction, id: str, username: str, *, is_exact: bool) -> None:
+    """Give an account to a SCIM user, which ends its earlier matches by address."""
+    for other in of_account(tx, username):
+        if other.address_match == username:
+            tx.put(replace(other, address_match=None))
+    if (row := tx.get(ScimUser, id)) is not None:
+        tx.put(replace(row, **{"exact_match" if is_exact else "address_match": username}))
