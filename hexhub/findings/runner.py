@@ -202,8 +202,8 @@ class CheckRunner:
             self._health.changed.set()
 
     def _share(self) -> None:
-        self._findings.observe()
         if self._is_serving:
+            self._findings.observe()
             self._health.share_findings(self._findings.encode(self._request, self._completed))
 
 

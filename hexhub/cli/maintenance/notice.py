@@ -44,7 +44,8 @@ def clear(options: Options, as_json: bool) -> None:
 def show_notice(options: Options, as_json: bool) -> None:
     """Show the current announcement."""
     value = options.request("GET", "/notice")
-    show(value, as_json, value["text"] or "no announcement is set")
+    typed = click.get_current_context().command_path.split()[-2]  # a script may compare this line
+    show(value, as_json, value["text"] or f"no {typed} is set")
 
 
 COMMANDS = (notice,)

@@ -14,7 +14,7 @@ FETCH_PACKAGES, PUBLISH_ONLY = "fetch-packages", "publish-only"
 LABELS = {
     FETCH: "Fetch packages",
     FETCH_PACKAGES: "Fetch only named private packages",
-    PUBLISH_ONLY: "Publish only: fetch and publish, no other changes",
+    PUBLISH_ONLY: "Publish and fetch only, without other API changes",
     PUBLISH: "Fetch, publish and make other API changes",
     PROJECT: "Upload lock files for one project",
     ORG_ADMIN: "Fetch, publish and administer the organization",

@@ -43,7 +43,7 @@ def test_the_page_and_the_logs_follow_a_failover(tmp_path, chromium):
             shows(f"[data-member={name}]", "unreachable")
             shows("#summary", "leads. The cluster tolerates no more")
             shows("#members", "seconds ago")
-            until(lambda: events(watcher, "new leader")[-1]["previous"] == name)
+            until(lambda: events(watcher, "new leader")[-1]["previous"] == name, "the election")
             shows("[data-refresh]", f"{name} is unreachable")
             other.kill()
             shows("#summary", "no quorum")
@@ -51,7 +51,7 @@ def test_the_page_and_the_logs_follow_a_failover(tmp_path, chromium):
                 True,
                 360,
             ]
-            until(lambda: events(watcher, "quorum lost"))
+            until(lambda: events(watcher, "quorum lost"), "the lost quorum")
             watcher.kill()
             expect(page.locator("#outdated")).to_be_visible(timeout=PATIENCE_MS)
     finally:

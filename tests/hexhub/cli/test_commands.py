@@ -94,7 +94,7 @@ async def test_accounts_are_listed_as_table_and_as_json(node: Node, name: str) -
     await _user(node, name, "--admin")
     table = (await node("user", "list")).out
     line = next(line for line in table.splitlines() if line.startswith(name))
-    assert line.split() == [name, f"{name}@example.org", "admin"]
+    assert line.split() == [name, f"{name}@example.org", "admin", "active"]
     listed = json.loads((await node("user", "list", "--json")).out)
     mine = next(entry for entry in listed if entry["username"] == name)
     assert mine["admin"] is True
@@ -237,7 +237,7 @@ async def test_a_missing_resource_exits_with_3(node: Node, arguments: tuple[str,
         ("key", "create", "k"),
         ("key", "create", "k", "--user", "a", "--org", "b"),
         ("key", "create", "k", "--user", "a", "--expires", "soon"),
-        ("key", "list"),
+        ("key", "list", "--user", "a", "--org", "b"),
         ("user", "list", "--colour"),
         ("org", "create", "forest"),
     ],

@@ -84,7 +84,7 @@ async def test_actions_are_printed_once_after_the_other_findings_until_they_are_
     await put(node, Setting(name=settings.SCIM_TOKEN, value=b"without a creator"))
     output = await node("doctor")
     others, names, grants, *summary = output.out.split("\n\n")
-    assert [each[:15] for each in summary] == ([] if code else ["No check failed"])
+    assert [each[:15] for each in summary] == ["Problem: A node" if code else "No check failed"]
     assert output.code == code
     assert "note  upgrade: outstanding actions: 2" in others
     assert "name clashes:" not in others

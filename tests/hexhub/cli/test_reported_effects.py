@@ -113,7 +113,7 @@ async def test_only_a_deny_rule_that_names_the_vendor_blocks_its_release(scene):
     rules = (await value(scene, "export"))["rules"]
     assert rules == ["deny *", "deny oban/oban_pro == 1.0.0"]
     assert await apply(scene, {"rules": rules}) == []
-    await scene.run("upstream remove oban --yes")
+    await scene.run("vendor remove oban --yes")
     with scene.hub.hub.store.view() as view:
         assert orphans(view) == []
 
@@ -255,7 +255,7 @@ async def test_a_vendor_block_names_the_clients_caches(scene):
     for line in ("rules deny oban/oban_pro", explain):
         assert "mix used /upstreams/oban" in (await scene.run(line)).err
     assert (await value(scene, "rules deny jason"))["warnings"] == []
-    assert "its deny rules" in (await scene.run("upstream remove oban --dry-run")).out
+    assert "its deny rules" in (await scene.run("vendor remove oban --dry-run")).out
 
 
 async def test_other_members_know_the_transparent_mirrors_clients_for_a_week(scene):
@@ -310,7 +310,7 @@ async def test_withdrawing_a_managed_grant_names_the_file(scene, is_managed):
         "org member role acme olaf read",
         "sso remove developers",
         "package disallow acme/jason",
-        "upstream remove oban --yes",
+        "vendor remove oban --yes",
     ):
         assert ("hub.yaml manages" in (await scene.run(line)).err) == is_managed, line
 

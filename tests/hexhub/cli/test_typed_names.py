@@ -351,10 +351,10 @@ CASES = [
         "sso map {} acme:read",
     ),
     Case(
-        "upstream remove {} --yes",
+        "vendor remove {} --yes",
         "DELETE /upstreams/{name}",
         spellings("oban"),
-        no_longer_lists("upstream list"),
+        no_longer_lists("vendor list"),
     ),
     Case(
         "advisory revoke acme {}",
@@ -392,7 +392,7 @@ REFUSING = (
     "package staged acm",
     "policy list acm",
     "retention run acme/biling",
-    "upstream public-key obn",
+    "vendor public-key obn",
     "user unlink olf",
 )
 """Commands that are tested only with an unknown name."""

@@ -179,7 +179,7 @@ async def test_export_has_a_vendor_only_on_request_and_imports_offline(world, up
     pem.write_text((await world.node("upstream", "public-key", "oban")).out)
     async with with_vendor(world.folder / "inside", upstream_keys[0], offline="true") as inside:
         refused = await inside.node("mirror", "import", full)
-        assert (refused.code, "upstream add" in refused.out) == (1, True)
+        assert (refused.code, "vendor add" in refused.out) == (1, True)
         assert "not tested" in (await inside.add("--public-key", str(pem), key=None)).out
         await value(inside.node, "mirror", "import", full)
         assert (await inside.fetch()).body == PRO

@@ -5,15 +5,12 @@ from contextlib import AsyncExitStack
 import pytest
 from aiohttp.web import Response
 
-from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.webhooks import webhooks
 from hexhub.findings import conditions
 from hexhub.mail.text import render_email
 from hexhub.node import problem_alerts
 from hexhub.node.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
-from tests.hexhub.cli.commands import operated
 from tests.hexhub.mirror.release_checks import add_rules, open_world
 from tests.support.polling import eventually
 
@@ -38,21 +35,16 @@ async def after(minutes, *clients):
             each.clock.advance(seconds)
         for each in clients:
             await each.hub.checks.renew(60)
+            each.hub.findings.observe()
     for each in clients:
         await problem_alerts.task(each.hub).step()
 
 
-@pytest.fixture
-async def hub(tmp_path):
-    async with operated(tmp_path) as node:
-        yield node.hub
-
-
 async def test_a_lasting_problem_is_reported_once_a_day(hub):
     await hub.user("mara")
-    await hub.user("root", admin=True)
-    hook = ("", "https://chat.example", "json", ["problem.*"], (b"", b""), hub.hub.now())
-    await hub.hub.store.transact(webhooks.add, OPERATOR, *hook)
+    root = await hub.user("root", admin=True, permissions=("admin",))
+    hook = {"url": "http://127.0.0.1:1/", "events": ["problem.*"]}
+    assert (await root.post("/api/admin/hooks", hook)).status == 201
     for fails, minutes, count in [
         *((1, 14, 0), (0, 5, 0), (1, 14, 0), (1, 2, 1), (1, 60, 1), (0, 1, 1), (0, 2, 2)),
         *((1, 20, 2), (0, 5, 2), (1, 24 * 60, 3), (1, 48 * 60, 3)),

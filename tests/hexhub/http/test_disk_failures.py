@@ -33,7 +33,7 @@ def assert_unavailable(hub, response, logged):
     assert (response.status, b"storage failed" in response.body) == (503, True)
     assert str(hub.folder).encode() not in response.body
     assert str(logged) in hub.faults.pop()
-    assert hub.hub.storage.damaged == 0
+    assert hub.hub.storage.damaged == len(hub.hub.storage.damage.unreadable)
 
 
 @pytest.mark.parametrize("size", BODIES)

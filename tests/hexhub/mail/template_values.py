@@ -6,6 +6,7 @@ VALUES = dict.fromkeys(
     (
         "address",
         "count",
+        *("event", "title", "time", "members"),
         "path",
         "releases",
         "repository",

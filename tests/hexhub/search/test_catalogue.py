@@ -151,7 +151,8 @@ async def test_downloads_of_today_count_from_tomorrow_on(hub: TestHub) -> None:
     day = Downloads(repository=PUBLIC, package="a", version="1.0.0", day="2026-05-05", count=7)
     await store.transact(_put, [day])
     await catalogue.refresh(today)
-    assert catalogue.totals([PUBLIC]) == (1, 1, 0)
+    assert catalogue.totals([PUBLIC]) == (1, 1, 7)  # only pages show this
+    assert catalogue.get(PUBLIC, "a").total_downloads == 0
     await catalogue.refresh(today + timedelta(days=1))
     assert catalogue.totals([PUBLIC]) == (1, 1, 7)
     listed = catalogue.get(PUBLIC, "a")

@@ -66,11 +66,11 @@ async def submit_code(call: Call) -> StreamResponse:
         row = _find_pending(call, code)
     except (NotFound, TooManyRequests) as error:
         return _form(call, code, str(error), 429 if isinstance(error, TooManyRequests) else 422)
-    return pages.redirect(_consent_page(row))
+    return pages.redirect(f"/oauth/device/authorize?user_code={quote(row.user_code)}")
 
 
 def _consent_page(row: DeviceCode) -> str:
-    return f"/oauth/device/authorize?user_code={quote(row.user_code)}"
+    return f"/oauth/device?user_code={quote(row.user_code)}"
 
 
 def _find_pending(call: Call, code: object) -> DeviceCode:

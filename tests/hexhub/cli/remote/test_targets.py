@@ -28,8 +28,8 @@ ARGUMENTS = {
     "mirror import": "export.tar",
     "package export": "hosted",
     "rules test": "--lock mix.lock",
-    "upstream add": "oban https://vendor.example --org acme --fingerprint SHA256:x",
-    "upstream set": "oban --org acme",
+    "vendor add": "oban https://vendor.example --org acme --fingerprint SHA256:x",
+    "vendor set": "oban --org acme",
 }
 """Arguments for the commands that validate a file before their first request."""
 USE_EXAMPLE = {

@@ -100,6 +100,11 @@ def test_format_placeholders_in_a_name_are_not_expanded() -> None:
 
 
 NOT_CHANGES = {
+    "address_matches.record_batch": "a suspension through the match has a record",
+    "scim.record_suspensions": "the suspension already has a record",
+    "problem_alerts.close_alert": "a system event",
+    "problem_alerts.open_alert": "a system event",
+    "sessions.record_round_trip": "like sessions.confirm",
     "approvals_results.conclude": "its caller records the decision",
     "approvals_results.delete_unchanged": "the decision remains in the audit log",
     "approvals_results.discard": "its caller records the upload",

@@ -86,12 +86,12 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         ("/keys", {"name": "new", "permissions": [typo]}, 422, "resourse"),
         ("/admin/keys?expires_s=60", key, 400, "JSON body"),
         (
-            "/admin/webhooks?organization=acme",
+            "/admin/hooks?organization=acme",
             {"url": "http://127.0.0.1/hook"},
             400,
             "accepts: org",
         ),
-        ("/admin/webhooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
+        ("/admin/hooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
         ("/admin/retention/acme/run?package=", {}, 400, "package is empty"),
         ("/admin/import/owner?repository=", {}, 400, "repository is empty"),
     ):

@@ -14,6 +14,7 @@ async def test_a_former_url_serves_the_page_and_its_forms(hub):
         assert f'href="{current.format(name="acme")}" aria-current' in " ".join(page.text.split())
 
     fields = (await browser.get("/admin/notice")).form("/admin/announcement").fields
+    fields["level"] = "warn"
     assert (await browser.post("/admin/notice", fields | {"text": "Moving"})).status == 303
     refused = await browser.post("/admin/notice", fields | {"text": "Zoë"})
     assert (refused.status, refused.form("/admin/announcement").fields["text"]) == (422, "Zoë")

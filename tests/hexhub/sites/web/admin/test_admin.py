@@ -119,15 +119,16 @@ async def test_the_overview_streams_live_statistics(root: Browser) -> None:
     assert 'data-live="/admin/live?' in overview.text
     stream = (await root.get("/admin/live")).text
     values = [json.loads(line) for line in re.findall(r"^data: (.*)$", stream, re.M)]
-    moving = {"requests", "errors", "applied", "stored", "disk"}
-    moving |= {"hex_hub1:objects"}
-    moving |= {"findings", "reload"}
-    assert moving | {"hex_hub1:state", "hex_hub1:lag", "hex_hub1:role"} == values[0].keys() - {
-        "hex_hub1:applied",
-        "role",
-        "term",
+    assert set(values[0]) == {
+        "requests",
+        "errors",
+        "stored",
+        "disk",
+        "cluster",
+        "findings",
+        "reload",
     }
-    assert values[0]["hex_hub1:state"] == ["reachable", "badge good"]
+    assert "runs on one node" in values[0]["cluster"]
     counted = [int(each["requests"]) for each in values]
     assert counted == sorted(counted)
 

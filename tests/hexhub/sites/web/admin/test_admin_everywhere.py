@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 
@@ -136,8 +137,7 @@ async def test_the_backup_page_names_an_unreachable_member(
 async def test_the_overview_shows_both_members(two: tuple[Browser, Browser]) -> None:
     for each in two:
         page = (await each.get("/admin")).text
-        assert 'data-number="a:lag"' in page
-        assert 'data-number="b:lag"' in page
-        assert 'data-number="term"' in page
-        assert "log entries applied" in page
-        assert page.count('class="badge good" data-number') >= 2
+        assert "2 of 2 voters are reachable" in page
+        page = (await each.get("/admin/cluster")).text
+        assert re.findall(r'data-member="(\w)"', page) in (["a", "b"], ["b", "a"])
+        assert page.count('class="badge good">reachable') == 2

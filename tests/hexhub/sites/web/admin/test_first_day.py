@@ -117,7 +117,7 @@ async def test_the_first_run_form_creates_a_private_organization(hub, has_fields
     if has_fields:
         link = f"/first-run?token={token}"
         refused = await root.send(link, "/first-run", **account, organization="root")
-        assert (refused.status, "already been taken" in refused.text) == (422, True)
+        assert (refused.status, "name is taken" in refused.text) == (422, True)
         await root.submit(refused, "/first-run", password=PASSWORD, organization=" Acme ")
     else:
         await root.post("/first-run", account | {"token": token})
@@ -131,7 +131,7 @@ async def test_the_first_run_form_creates_a_private_organization(hub, has_fields
 async def test_pages_count_todays_downloads_and_the_size_of_docs(hub, mara):
     root, archive = await administrator(hub), docs()
     await mara.publish(package("oak"))
-    await mara.post("/api/packages/oak/releases/1.0.0/docs", archive)
+    await mara.post("/api/packages/oak/releases/1.0.0/docs", data=archive)
     for count in (2, 4):
         for _ in range(2):
             await hub.nobody.get("/tarballs/oak-1.0.0.tar")

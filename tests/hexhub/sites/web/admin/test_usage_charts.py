@@ -129,7 +129,7 @@ async def test_an_idle_day_is_zero_and_an_earlier_day_has_no_data(hub, mara):
     page = await overview(hub)
     _, *days = usage_rows(page).values()
     assert [each["Publishes"] for each in days] == ["1", "0", *["no data"] * 28]
-    assert [each["Published tarballs"] for each in days[:3]] == [
+    assert [each["Published files"] for each in days[:3]] == [
         size(len(body)),
         "0 bytes",
         "no data",
@@ -160,8 +160,7 @@ async def test_the_request_figures_exclude_health_probes(hub):
     assert tuple(await figures()) == (requests + 1, errors)
 
 
-async def test_the_storage_and_refusal_figures_state_their_omissions(hub):
+async def test_the_refusal_figure_states_its_omissions(hub):
     await (await hub.user("mara")).publish(package("oak"))
     text = await overview(hub)
-    assert "storage without published docs" in text
     assert "Excludes mix builds" in text
