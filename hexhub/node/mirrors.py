@@ -71,8 +71,8 @@ class MirrorServices:
             folder=self.folder,
         )
         mirror.index.on_change = self.topics.file_changed
+        mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
         if node.clustered:
-            mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
             coordinator = mirror.cache.peers.coordinator = FetchCoordinator(
                 node.streams,
                 node.settings.name,

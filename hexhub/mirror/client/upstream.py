@@ -430,7 +430,7 @@ class Upstream:
                     # Once an archive advances, only its failure is suspicious.
                     async with self.limits.apply(site, progress, watching.close) as count:
                         return await self._request(site, path, stack, size_max, traced, count)
-                except (Retryable, BadUpstreamResponse, KeyRejected):
+                except (Retryable, BadUpstreamResponse):
                     suspect()
                     raise
                 except NotFound as error:  # only a probe distinguishes a block from a missing file
