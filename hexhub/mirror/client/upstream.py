@@ -429,7 +429,7 @@ class Upstream:
                 try:
                     # Once an archive advances, only its failure is suspicious.
                     async with self.limits.apply(site, progress, watching.close) as count:
-                        return await self._request(site, path, stack, size_max, traced, count)
+                        reply = await self._request(site, path, stack, size_max, traced, count)
                 except (Retryable, BadUpstreamResponse):
                     suspect()
                     raise
@@ -438,6 +438,9 @@ class Upstream:
                     if is_refusal and site == "repo":
                         suspect()
                     raise
+                if isinstance(reply, Fetched) and reply.content_type == "text/html":
+                    suspect()  # a web filter's page
+                return reply
 
         try:
             circuit = self._circuit(site, path)
