@@ -70,7 +70,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "service": ("server.service_install", "server.service_rotation"),
     "signing-key": ("security.signing_key",),
     "sso": ("accounts.sso", "accounts.scim"),
-    "status": ("status",),
+    "status": ("diagnostics.status",),
     "storage": ("maintenance.storage",),
     "tables": ("maintenance.tables",),
     "takeover": ("maintenance.takeover",),

@@ -82,8 +82,9 @@ async def change(call: Call) -> StreamResponse:
 def _split_addresses(text: str) -> list[str]:
     """Also accept a list from an email client, with entries such as `Nora Lee <nora@example.org>`."""
     visible = "".join(each for each in text.lower() if unicodedata.category(each) != "Cf")
+    # A quoted name starts an entry. Any other name is the words before its `<`.
     visible = re.sub(
-        '"[^"]{0,200}"', lambda quoted: quoted[0] if "@" in quoted[0] else " ", visible
+        '"[^"]{0,200}"', lambda quoted: quoted[0] if "@" in quoted[0] else ";", visible
     )
     found: list[str] = []
     for line in reversed(re.split(r"[;\r\n]", visible)):

@@ -100,6 +100,8 @@ def test_format_placeholders_in_a_name_are_not_expanded() -> None:
 
 
 NOT_CHANGES = {
+    "address_matches.assign": "a suspension through the match has a record",
+    "address_matches.record": "a suspension through the match has a record",
     "address_matches.record_batch": "a suspension through the match has a record",
     "scim.record_suspensions": "the suspension already has a record",
     "problem_alerts.close_alert": "a system event",
