@@ -34,7 +34,9 @@ def describe(call: Call) -> str | None:
         ):
             return f"There is no organization {_truncate(organization)}, or you are not a member."
         if "name" in path and (text := _package(view, call, repository)) is not None:
-            return text
+            is_upload = call.route.method == "POST" and call.route.pattern.endswith("/docs")
+            guide = f"{call.hub.url}/help/manual/application-docs"
+            return text + f" Publish the release first. For an application, see {guide}" * is_upload
         if "who" in path and not _account_exists(view, path["who"]):
             return f"There is no user {_truncate(path['who'])}."
     return None

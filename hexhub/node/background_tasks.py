@@ -37,6 +37,7 @@ from hexhub.tasks import (
     key_backfill,
     missing_administrators,
     pending_revocations,
+    replaced_archives,
     retention,
     sso_group_roles,
     table_integrity,
@@ -74,6 +75,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         path=config.data_dir / saved_lists.FOLDER / "erased",
         cluster_id=lambda: hub.node.status().cluster,
     ).task()
+    yield replaced_archives.task(store, hub.files.unpacked)
     yield cache_cleanup.task(store, hub.timings, hub.files.small_blobs, hub.files.git)
     yield Task(
         "memory_release", partial(asyncio.to_thread, allocator.release_free_memory), RELEASE_EVERY_S

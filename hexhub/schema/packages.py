@@ -116,6 +116,11 @@ class Release(Record, kw_only=True):
         return max(self.created_at, self.replaced_at or self.created_at)
 
     @property
+    def is_placeholder(self) -> bool:
+        """Whether it only holds an application's docs. Publishers set this, so it grants nothing."""
+        return self.build_tools == ("docs",)
+
+    @property
     def has_docs(self) -> bool:
         return self.docs_checksum is not None
 

@@ -283,9 +283,12 @@ class DocsSearch:
         except NotFound as error:
             return str(error)
         # Not on the index's thread, where searches would wait for it.
-        docs = await asyncio.to_thread(entries.analyze, name[1], sources.extract_items(pack))
+        items, is_partial = await asyncio.to_thread(sources.extract_items, pack)
+        docs = await asyncio.to_thread(entries.analyze, name[1], items)
         self._indexed[name] = await self._run(
-            lambda index: index.put(name, source.version, source.checksum.hex(), docs)
+            lambda index: index.put(
+                name, source.version, source.checksum.hex(), docs, is_partial=is_partial
+            )
         )
         return None
 

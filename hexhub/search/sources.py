@@ -8,11 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 import msgspec
 
 from hexhub.errors import TooLarge
 from hexhub.formats.text import bounded_json, html_text
+from hexhub.sandbox.rendering import docs_entries
 from hexhub.storage.unpacked import Pack
 
 ITEMS_MAX = 20_000
@@ -21,6 +23,7 @@ TITLE_MAX = 200
 DATA_MAX = 32_000_000
 DATA_VALUES_MAX = 500_000
 PAGE_MAX = 2_000_000
+UNINDEXED = ("404.html", "search.html")
 
 SEARCH_DATA = re.compile(
     r"(?:dist/)?search_data-[0-9A-Za-z]+\.js|search-data\.json|search_data\.js"
@@ -42,10 +45,22 @@ class Item:
     text: str
 
 
-def extract_items(pack: Pack) -> Iterator[Item]:
-    """The entries of an archive, at most ITEMS_MAX."""
-    found = list(_search_data(pack))
-    yield from (found or list(_pages(pack)))[:ITEMS_MAX]
+def extract_items(pack: Pack) -> tuple[list[Item], bool]:
+    """Return at most ITEMS_MAX entries, preferably whole pages, and whether any are omitted."""
+    if found := list(islice(_search_data(pack), DATA_VALUES_MAX)):
+        if len(found) > ITEMS_MAX:
+            found.sort(key=lambda item: "#" in item.ref)
+        return found[:ITEMS_MAX], len(found) > ITEMS_MAX
+    paths = [each for each in pack.entries if each.endswith(".html") and each not in UNINDEXED]
+    fitting = [each for each in paths if pack.entries[each].size <= PAGE_MAX][:ITEMS_MAX]
+    members: list[Item] = []
+    room = ITEMS_MAX - len(fitting)
+    for path in fitting:
+        page = pack.read(pack.entries[path]).decode("utf-8", "replace")
+        title, text = html_text.extract(page, TEXT_MAX)
+        found.append(Item("page", path, (title or path)[:TITLE_MAX], text))
+        members += islice(_members(path, page), room + 1 - len(members))
+    return found + members[:room], len(fitting) < len(paths) or len(members) > room
 
 
 def _search_data(pack: Pack) -> Iterator[Item]:
@@ -61,7 +76,7 @@ def _search_data(pack: Pack) -> Iterator[Item]:
         except (msgspec.DecodeError, RecursionError, TooLarge, UnicodeDecodeError):
             continue
         rows = value.get("items") or value.get("data") if isinstance(value, dict) else None
-        for row in rows[:ITEMS_MAX] if isinstance(rows, list) else ():
+        for row in rows if isinstance(rows, list) else ():
             item = _item(row)
             if item is not None:
                 yield item
@@ -100,11 +115,12 @@ def _is_inside(ref: str) -> bool:
     return not (":" in path or path.startswith(("/", "\\")) or ".." in path.split("/"))
 
 
-def _pages(pack: Pack) -> Iterator[Item]:
-    for path, entry in pack.entries.items():
-        if not path.endswith(".html") or entry.size > PAGE_MAX:
-            continue
-        if path in ("404.html", "search.html"):
-            continue
-        title, text = html_text.extract(pack.read(entry).decode("utf-8", "replace"), TEXT_MAX)
-        yield Item("page", path, (title or path)[:TITLE_MAX], text)
+def _members(path: str, page: str) -> Iterator[Item]:
+    """EDoc and ExDoc before 0.30 have no usable search data."""
+    module = path.removesuffix(".html").rpartition("/")[2]
+    separator = "." if module[:1].isupper() else ":"
+    for each in docs_entries.page_entries(page):
+        kind = {"t:": "type", "c:": "callback"}.get(each.names[0][:2])
+        title = module + separator + each.names[0][2 if kind else 0 :]
+        text = html_text.extract(each.html, TEXT_MAX)[1]
+        yield Item(kind or "function", f"{path}#{each.anchor}", title[:TITLE_MAX], text)

@@ -62,7 +62,7 @@ def nix(target: Target) -> str:
         overrides += (
             "  nativeBuildInputs = old.nativeBuildInputs ++ [ curl beamPackages.erlang ];\n"
         )
-        build = 'HUB_PROFILE = "off";'
+        build = 'env.HUB_PROFILE = "off";'
     return f"""\
 mixFodDeps = (beamPackages.fetchMixDeps {{
   pname = "${{pname}}-deps";

@@ -10,13 +10,14 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 import structlog
 
 from cluster import Node
 from hexhub.derived import table_scans
+from hexhub.domain.core import objects
 from hexhub.domain.operations import cached_files
 from hexhub.errors import CannotStart, HubError, Malformed
 from hexhub.formats.repository import envelope, registry_chunks
@@ -113,7 +114,7 @@ class GarbageCollector:
             return 0
         await self._node.store.barrier()  # stale tables lack the newest references
         plan = await self.plan(older_than_s)
-        if scheduled and plan.implausible and not await self._is_explained_by_lists(plan):
+        if scheduled and plan.implausible and not await self._is_explained(plan):
             self._halted = f"a sweep would delete {len(plan.garbage)} of {plan.stored} objects"
             structlog.get_logger().error("garbage collection halted", reason=self._halted)
             return 0
@@ -144,6 +145,15 @@ class GarbageCollector:
                 await bucket.erase(checksum)
             except CannotStart as error:
                 structlog.get_logger().warning("removed objects are not erased", reason=str(error))
+
+    async def _is_explained(self, plan: Plan) -> bool:
+        """Whether a plan is within the safety limit without the objects that releases replaced."""
+        replaced = await table_scans.read_in_thread(
+            self._node.store, lambda view: set(objects.superseded_checksums(view))
+        )
+        garbage = [each for each in plan.garbage if each[0] not in replaced]
+        rest = replace(plan, garbage=garbage, stored=plan.stored - len(plan.garbage) + len(garbage))
+        return bool(plan.in_use and not rest.implausible) or await self._is_explained_by_lists(rest)
 
     async def _is_explained_by_lists(self, plan: Plan) -> bool:
         """Whether a plan is within the safety limit without the upstream lists that were replaced.

@@ -95,7 +95,7 @@ def test_the_nix_hook_fetches_in_the_environment_of_fetch_mix_deps(world, laptop
 
     assert_fetched_from_the_hub(laptop)
     # The release is a separate derivation, without the key or Hex's configuration.
-    off = "HUB_PROFILE=off" if 'HUB_PROFILE = "off"' in recipe else ""
+    off = "HUB_PROFILE=off" if 'env.HUB_PROFILE = "off"' in recipe else ""
     laptop.run(f"find $TMPDIR -mindepth 1 -delete; ! grep -rq {key} deps")
     laptop.run(f"{off} HEX_OFFLINE=1 HEX_HOME=$TMPDIR mix do deps.compile + compile")
     assert laptop.requests == []

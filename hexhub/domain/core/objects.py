@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 
 import msgspec
 
@@ -25,7 +26,8 @@ REFERENCING_TABLES: tuple[type[Record], ...] = (
     SourceRepository,
 )
 """The records that refer to objects."""
-SUPERSEDED_MAX = 16
+SUPERSEDED_MAX = 256
+"""More than the uploads of one release between two runs of garbage collection."""
 """Older objects are left to garbage collection."""
 
 
@@ -60,9 +62,20 @@ def superseding(release: Release, earlier: Release | None) -> Release:
     """Return `release` with a record of the objects of `earlier` that it no longer references."""
     if earlier is None:
         return release
-    known = dict.fromkeys((*release.superseded, *erasable_checksums(earlier)))
+    # The newest come first, because garbage collection has deleted the oldest.
+    shared = set(release.superseded) & set(earlier.superseded)
+    both = (*checksums_of(earlier), *release.superseded, *earlier.superseded)
+    known = sorted(dict.fromkeys(both), key=shared.__contains__)
     unused = [checksum for checksum in known if checksum not in checksums_of(release)]
     return msgspec.structs.replace(release, superseded=tuple(unused[:SUPERSEDED_MAX]))
+
+
+def superseded_checksums(view: View, *key: str) -> Iterator[bytes]:
+    """Yield the replaced objects of the published and staged releases with this key prefix."""
+    for release in chain(
+        view.scan(Release, *key), (r.release for r in view.scan(StagedRelease, *key))
+    ):
+        yield from release.superseded
 
 
 def describe(record: Record, checksum: bytes) -> str:

@@ -349,6 +349,7 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
     if row.docs_only:
         if earlier is None:
             raise NotFound(f"{row.package} {row.version} is no longer published")
+        earlier = objects.superseding(earlier, row.release)  # uploads that were never approved
         return docs.put(
             tx, origin, earlier, row.release.docs_checksum, now, size=row.release.docs_size
         )
@@ -468,10 +469,11 @@ def _stage_docs(
         docs_uploader=origin.actor.name,
         docs_provenance=provenance.for_actor(origin.actor),
     )
+    pending = tx.get(StagedRelease, row.repository, row.package, row.version)
     changed = _stage(tx, origin, "docs.stage", changed, now).row
-    # Clients upload docs right after the tarball, which has already notified the approvers.
+    # A review that is still pending has already notified the approvers.
     before, after = (reviewers.of_release(tx, each).shortage for each in (row, changed))
-    if row.docs_only or row.approvals or (after and not before):
+    if pending is None or pending.approvals or (after and not before):
         _notify_approvers(tx, changed, now)
     return changed
 

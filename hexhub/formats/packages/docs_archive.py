@@ -53,7 +53,9 @@ def _check_view(view: memoryview) -> DocsArchive:
     for _ in tree.read(tar):
         pass
     if not any(entry.path == INDEX and entry.type == "regular" for entry in tree.entries):
-        raise Malformed("index.html missing")
+        is_nested = any(entry.path.endswith(f"/{INDEX}") for entry in tree.entries)
+        hint = " at the root; archive the directory's content, as in: tar -czf docs.tgz -C doc ."
+        raise Malformed("index.html missing" + hint * is_nested)
     if any(map(_is_version, tree.top_level_names())):
         raise Malformed("root file or directory name not allowed to match a semver version")
     return DocsArchive(sha256(view), len(view), tuple(tree.entries))

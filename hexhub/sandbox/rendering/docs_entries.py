@@ -46,7 +46,7 @@ def find(page: str, reference: str) -> list[Entry]:
 
     Raises NotFound, with similar names in the message.
     """
-    entries = list(_entries(page))
+    entries = list(page_entries(page))
     found = [
         entry
         for entry in entries
@@ -62,7 +62,8 @@ def find(page: str, reference: str) -> list[Entry]:
     raise NotFound(f"there is no {reference[:100]} on this page{hint}")
 
 
-def _entries(page: str) -> Iterator[Entry]:
+def page_entries(page: str) -> Iterator[Entry]:
+    """Yield the functions, callbacks and types of a page."""
     for start, following in pairwise(chain(_ENTRY_START.finditer(page), [None])):
         assert start is not None
         html = page[start.start() : following.start() if following else None]

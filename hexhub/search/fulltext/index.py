@@ -17,7 +17,7 @@ from hexhub.search.fulltext.excerpts import Excerpts
 from hexhub.search.fulltext.phrases import Phrase
 from hexhub.search.sources import Item
 
-FORMAT = 2
+FORMAT = 3
 ENTRY_BITS = 15
 """An entry's ID is its package's ID, followed by this many bits. They hold `sources.ITEMS_MAX`."""
 RANKED_MAX = 60
@@ -28,7 +28,7 @@ POSTINGS_MAX = 100_000
 TABLES = """
 create table if not exists sources (
   id integer primary key, repository text not null, package text not null,
-  version text not null, checksum text not null, size integer not null,
+  version text not null, checksum text not null, size integer not null, is_partial integer not null,
   unique (repository, package)
 );
 create virtual table if not exists items using fts5 (
@@ -76,6 +76,7 @@ class IndexedPackage:
     version: str
     checksum: str
     size: int
+    is_partial: bool
 
 
 class Index:
@@ -113,12 +114,22 @@ class Index:
         """Return the indexed packages."""
         return dict(self._packages)
 
-    def put(self, name: Name, version: str, checksum: str, docs: AnalyzedDocs) -> IndexedPackage:
+    def put(
+        self,
+        name: Name,
+        version: str,
+        checksum: str,
+        docs: AnalyzedDocs,
+        *,
+        is_partial: bool = False,
+    ) -> IndexedPackage:
         """Index a package's documentation, which replaces the former one."""
-        values = (*name, version, checksum, len(docs.entries))
+        values = (*name, version, checksum, len(docs.entries), is_partial)
         with self._connection as connection:
             self._delete_rows(name)
-            cursor = connection.execute("insert into sources values (null, ?, ?, ?, ?, ?)", values)
+            cursor = connection.execute(
+                "insert into sources values (null, ?, ?, ?, ?, ?, ?)", values
+            )
             source = cursor.lastrowid
             assert source is not None
             connection.executemany(

@@ -28,6 +28,7 @@ from hexhub.sites.shared.content import changelogs, docs_markdown, file_diff
 from hexhub.sites.shared.projects import lock_reports, projects_locks
 from hexhub.sites.shared.urls import package_paths
 
+DOCS_ONLY = "Application documentation, not a dependency"
 FOUND_MAX = 20
 VERSIONS_MAX = 30
 FILES_MAX = 200
@@ -75,6 +76,8 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         f"- {_name(each.repository, each.name)} {each.stable or each.latest or ''}: "
         f"{' '.join((each.description or 'no description').split())}"
         f"{_blocked_note(blocked.get(each.key))}"
+        + f" ({DOCS_ONLY})"
+        * (each.build_tools == ("docs",))
         for each in shown
     ]
     note = ""
@@ -136,7 +139,10 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         people = [each.username for each in owners.all_of(view, shown.package)]
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
-    if best is not None:
+    if best is not None and shown.ours and best.is_placeholder:
+        updated = f"Updated {best.updated_at:%Y-%m-%d %H:%M} UTC. Use search_docs and read_docs."
+        lines += ["", f"{DOCS_ONLY}. {updated if best.has_docs else 'None is uploaded yet.'}"]
+    elif best is not None:
         (file, line), *others = await git_releases.install_snippets(call, best, available)
         lines += ["", f"Use {best.version}: {line} in {file}"]
         lines += [f"In {file}: {line}" for file, line in others]

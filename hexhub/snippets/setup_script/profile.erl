@@ -37,7 +37,7 @@ require_own_directory(Dir) ->
 
 restored_caches(Dir) ->
     [Name || Dir /= default_directory(), not is_profile(Dir), Name <- list(Dir),
-             lists:member(Name, ["packages", "cache", "cache.ets"])].
+             lists:member(Name, ["packages", "cache", "cache.ets", "cache.bin"])].
 
 read_profile(Dir) ->
     %% The ID is stored, because a later command can spell the directory differently.

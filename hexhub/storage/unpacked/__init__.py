@@ -150,11 +150,17 @@ class PackCache:
             path.unlink(missing_ok=True)
             excess -= size
 
-    async def erase(self, checksum: bytes) -> None:
-        """Delete the pack of an archive, if it exists."""
-        for kind in get_args(Kind):
-            self._open.pop((kind, checksum), None)
-            await asyncio.to_thread(self._path(kind, checksum).unlink, missing_ok=True)
+    async def erase(self, *checksums: bytes) -> None:
+        """Delete the packs of these archives, if they exist."""
+        keys = [(kind, checksum) for checksum in checksums for kind in get_args(Kind)]
+        for key in keys:
+            self._open.pop(key, None)
+
+        def delete() -> None:
+            for key in keys:
+                self._path(*key).unlink(missing_ok=True)
+
+        await asyncio.to_thread(delete)
 
     def _path(self, kind: Kind, checksum: bytes) -> Path:
         return self._folder / kind / f"{checksum.hex()}.pack"

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.end_to_end.journey import projects, steps, unexpected_warnings, week
+from tests.end_to_end.journey import projects, steps, umbrella, unexpected_warnings, week
 from tests.end_to_end.journey.deployment import NEWEST_PROXIES, SYSTEM_PROXIES
 from tests.end_to_end.setup_lab import replace_in
 from tests.support import matrix
@@ -91,3 +91,12 @@ def test_a_team_publishes_builds_and_reads_the_docs(hub, admin, window):
     spend_first_day(hub, admin, window(), "profile")
 
     assert unexpected_warnings.find(hub) == []
+
+
+@pytest.mark.parametrize("hub", [WEEK_PROXY], indirect=True)
+def test_the_manuals_recipes_serve_an_umbrella(hub, admin):
+    key = steps.create_publish_key(admin)
+    laptop = umbrella.publish(hub, key)
+    umbrella.upload_docs_twice(hub, admin, laptop, key)
+    umbrella.deploy_with_a_buildpack(hub, laptop, key)
+    umbrella.install_tools(hub, laptop)

@@ -2,6 +2,7 @@
 
 import html
 import re
+from types import SimpleNamespace
 
 import pytest
 
@@ -17,6 +18,7 @@ from tests.hexhub.cli.commands import operated
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.hexhub.search.searching import call_tool, publish_docs, releases_in, search_page, sign_up
 from tests.hexhub.storage.conftest import cluster as cluster
+from tests.support.elixir_docs import APPLICATIONS, add_elixir
 from tests.support.locks import mix_lock
 from tests.support.packages import docs_archive
 from tests.support.polling import PATIENCE_S, eventually
@@ -134,8 +136,15 @@ async def test_a_package_that_the_index_has_no_room_for_is_not_pending(pair, mon
     assert f"{Gap.NOT_INDEXED.value}: elm" in await call_tool(pair.mara, package="elm")
 
 
+async def test_a_search_fetches_the_docs_of_elixir(pair):
+    add_elixir(
+        SimpleNamespace(files=pair.between.replayed), "1.18.0", pages={"index.html": b"kindling"}
+    )
+    for name in APPLICATIONS:
+        assert f"/docs/{name}/" in await call_tool(pair.mara, package=name)
+
+
 async def test_cached_docs_of_elixir_are_searchable(pair):
-    assert f"{Gap.ELIXIR.value}: ex_unit" in await call_tool(pair.mara, package="ex_unit")
     path = "/docs/ex_unit-1.18.0.tar.gz"
     pair.between.replayed[path] = docs_archive({"index.html": b"kindling"})
     assert (await pair.get(path)).status == 200

@@ -41,7 +41,6 @@ class Gap(Enum):
     FAILED = "Could not be fetched (search again in a minute)"
     SIGN_IN = "Not cached (sign in to fetch them)"
     BLOCKED = "Not fetched, because a rule blocks them"
-    ELIXIR = "Not cached (read a page of their documentation once, as at /docs/elixir/)"
     OFFLINE = "Not cached, and the mirror is offline (ask an administrator to import them)"
     NOT_INDEXED = "Could not be indexed (ask an administrator to check the log)"
     UNAVAILABLE = "No documentation that you can read"
@@ -137,10 +136,9 @@ class _ScopeLoader:
         mirror = self._call.hub.mirror
         if mirror is None or (PUBLIC, package.name) not in names:
             return Gap.UNAVAILABLE
-        if is_elixir(package.name):  # the upstream's list lacks these
-            return Gap.OFFLINE if mirror.upstream.settings.offline else Gap.ELIXIR
         # Without a list, every name gets the same reason, whether it is withheld or not.
-        listed = await self._read_upstream_names()
+        # The upstream's list lacks Elixir's applications.
+        listed = [package.name] if is_elixir(package.name) else await self._read_upstream_names()
         if listed is not None and (
             package.name not in listed
             or mirror.names.source(package.name) is not PackageSource.UPSTREAM
@@ -190,11 +188,14 @@ async def _fetch(call: Call, package: ScopedPackage) -> None:
     """Cache the docs of the named version, or of the latest allowed one. Raises the mirror's errors."""
     mirror, release = call.hub.mirror, None
     assert mirror is not None
-    _, entry = await mirror.package(package.name)
-    known = await mirror.releases.cached_package(package.name)
-    verdicts = await mirror.verdicts.of_package(known, download=False)
-    blocked = verdicts.blocked.keys() - verdicts.unchecked
-    if package.version in {each.version for each in entry.releases} - blocked:
+    blocked, is_known = set[str](), bool(package.version)
+    if not is_elixir(package.name):
+        _, entry = await mirror.package(package.name)
+        known = await mirror.releases.cached_package(package.name)
+        verdicts = await mirror.verdicts.of_package(known, download=False)
+        blocked = verdicts.blocked.keys() - verdicts.unchecked
+        is_known = package.version in {each.version for each in entry.releases} - blocked
+    if is_known:
         with suppress(NotFound):
             target = DocsTarget(PUBLIC, package.name, package.version)
             release, _ = await upstream_docs.find(call, target)

@@ -32,7 +32,7 @@ async def add(call: Call, repository: str, package: str) -> Publisher:
         repository,
         package,
         issuer,
-        {_identity(call, issuer): form_text(call, "sources")},
+        _claims(call, issuer),
         form_text(call, "workflow"),
         form_text(call, "environment"),
         None,
@@ -40,13 +40,18 @@ async def add(call: Call, repository: str, package: str) -> Publisher:
     )
 
 
-def _identity(call: Call, issuer: str) -> str:
-    """Return the issuer's claim that identifies the source repository. Raises Invalid."""
+def _claims(call: Call, issuer: str) -> dict[str, str]:
+    """Return the issuer's claims for the source repository and the branch. Raises Invalid."""
     with call.hub.store.view() as view:
         try:
-            claim = ci_claims.IDENTITY.get(issuers.find(view, issuer).kind)
+            kind = issuers.find(view, issuer).kind
         except NotFound:
             raise Invalid({"issuer": "choose a CI system from the list"}) from None
-    if claim is None:
+    if (claim := ci_claims.IDENTITY.get(kind)) is None:
         raise Invalid({"issuer": "use `hexhub publisher add` for this CI system"})
-    return claim
+    claims = {claim: form_text(call, "sources")}
+    if not (branch := form_text(call, "branch").strip().removeprefix("refs/heads/")):
+        return claims
+    if kind == "gitlab":  # its `ref` is the same for a tag of that name
+        return claims | {"ref": branch, "ref_type": "branch"}
+    return claims | {"ref": f"refs/heads/{branch}"}

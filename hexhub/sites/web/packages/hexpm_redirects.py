@@ -84,7 +84,7 @@ def _read(text: str) -> Diff | None:
 
 
 def local_diff_path(call: Call, url: str) -> str | None:
-    """Return the local path for a hex.pm diff URL that includes a package published here.
+    """Return the local path for a hex.pm diff URL, if this hub can show a comparison.
 
     Also applies to anonymous callers on a hub that requires sign-in, so that they sign in first.
     """
@@ -92,9 +92,18 @@ def local_diff_path(call: Call, url: str) -> str | None:
         return None
     query = urlsplit(url).query
     closed = call.actor.anonymous and not call.hub.anonymous.reads_mirror
-    if closed or any(_is_hosted(call, each) for each in read_diffs(query)):
+    if closed or any(
+        _is_hosted(call, each) or _is_mirrored(call, each) for each in read_diffs(query)
+    ):
         return f"/diffs?{query}"
     return None
+
+
+def _is_mirrored(call: Call, diff: Diff) -> bool:
+    if (mirror := call.hub.mirror) is None or diff.repository != PUBLIC:
+        return False
+    cached = (mirror.cached.tarball(diff.name, each) for each in (diff.old, diff.new))
+    return not mirror.upstream.settings.offline or all(cached)
 
 
 def _is_hosted(call: Call, diff: Diff) -> bool:

@@ -122,6 +122,8 @@ async def render_page(
     tab = tab if tab in TABS else "readme"
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release, available)
+    indexed = call.hub.search.docs.indexed.get((repository, name))
+    values["is_search_partial"] = indexed is not None and indexed.is_partial
     values["install"] = await git_releases.install_snippets(call, release, available)
     if values["install"] and repository != PUBLIC and not available.mirrored:
         line = snippets.mix_with_organization(release, values["upper_bound"])

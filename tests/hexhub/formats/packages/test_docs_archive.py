@@ -50,7 +50,10 @@ def test_every_stricter_case_names_a_golden_archive() -> None:
         (file("index.html") + END, "not gzip, or damaged"),
         (docs(b"") + docs(b""), "bytes after the gzip member"),
         (gzip([END]), "index.html missing"),
-        (gzip([file("doc/index.html"), END]), "index.html missing"),
+        (
+            gzip([file("doc/index.html"), END]),
+            "index.html missing at the root; archive the directory's content, as in: tar -czf docs.tgz -C doc .",
+        ),
         (gzip([directory("index.html"), END]), "index.html missing"),
         (gzip([file("a"), symlink("index.html", "a"), END]), "index.html missing"),
         (docs(file("../x")), 'unsafe path: "../x"'),

@@ -387,3 +387,11 @@ async def test_reverting_a_staged_replacement_reports_the_published_release(mara
     assert (await mara.get(release)).status == 200
     assert "x-hex-message" not in (await mara.delete(release)).headers
     assert (await mara.get(release)).status == 404
+
+
+@private_and_public
+async def test_approvers_get_one_email_per_pending_review(hub, mara, olaf, core):
+    for text in "abc":
+        assert (await mara.post(f"{core.api}/releases/1.0.0/docs", data=docs(text))).status == 201
+    with hub.hub.store.view() as view:
+        assert [m.username for m in view.scan(Mail) if m.template == "release_staged"] == ["olaf"]

@@ -321,6 +321,7 @@ topics:
   plain-setup: without the script, no setup script, without a profile, manual setup, publish guard
   gleam: >-
     gleam publish, gleam.toml, manifest.toml, Git dependency, Gleam errors, upload tarball with curl
+  application-docs: placeholder release, umbrella docs, docs on every merge
   hosted-docs: >-
     docs, HexDocs, ExDoc, private docs, read docs, docs URL, share docs, docs missing, host docs,
     view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc

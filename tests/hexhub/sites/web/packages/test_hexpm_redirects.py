@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.mirror.release_checks import open_world
 from tests.hexhub.packages import package
 
 
@@ -99,3 +100,11 @@ async def test_diff_links_for_other_packages_point_to_hexpm(acorn: Person) -> No
 @pytest.mark.parametrize("query", ["", "?diffs[]=acorn", "?diffs[]=a/b/c:1:2"])
 async def test_the_diffs_page_is_404_without_a_valid_comparison(hub: TestHub, query: str) -> None:
     assert (await hub.nobody.get("/diffs" + query, Accept="text/html")).status == 404
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("offline", ["true", "false"])
+async def test_diff_links_stay_on_a_hub_that_can_fetch_the_releases(tmp_path, offline):
+    async with open_world(tmp_path) as world:
+        mara = await (await world.start("hub", offline=offline)).hub.user("mara")
+        assert (await short(mara, "jason:1.0.0:1.1.0")).startswith("/") == (offline == "false")

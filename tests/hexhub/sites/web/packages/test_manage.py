@@ -99,3 +99,5 @@ async def test_a_trusted_publisher_is_added_and_removed(hub: TestHub, owner: Bro
     assert "mara/pine" not in (await owner.get(PAGE)).text
     response = await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="")
     assert response.status == 422
+    await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="a/b", branch=" main ")
+    assert "refs/heads/main" in (await owner.get(PAGE)).text
