@@ -162,20 +162,21 @@ async def _sync_addresses(store: Store, issuer: str, now: datetime) -> None:
             late, now = late[done:], now + NEXT
 
 
-async def record_address_matches(store: Store, issuer: str) -> None:
+async def record_address_matches(store: Store, issuer: str, now: datetime) -> None:
     """Record the matches that an earlier release, or a conflict that has ended, left open."""
     async for rows in table_scans.rows(store, ScimUser, pause_s=0):
         with store.view() as view:
             if not cluster_version.all_members_run(view, "0.9.0"):
                 return
             free = [row for row in rows if address_matches.account_of(view, row) is None]
-            ids = [row.id for row in free if scim.suspended_by_address(view, issuer, row)]
+            ids = [row.id for row in rows if scim.needs_migration(view, issuer, row)]
             holders = filter(None, (scim.holder_of(view, row) for row in free))
             names = [
                 each.username for each in holders if address_matches.find_new_match(view, each)
             ]
         while ids:
-            del ids[: await store.transact_in_thread(scim.record_suspensions, issuer, ids)]
+            del ids[: await store.transact_in_thread(scim.migrate_suspensions, issuer, ids, now)]
+            now += NEXT
         while names:
             del names[: await store.transact_in_thread(address_matches.record_batch, names)]
 
@@ -188,7 +189,7 @@ def task(store: Store, provider: Provider, now: Callable[[], datetime]) -> Task:
             issuer = provider.settings.issuer
             await register_issuers(store, issuer)
             await _sync_addresses(store, issuer, now())
-            await record_address_matches(store, issuer)
+            await record_address_matches(store, issuer, now())
         await apply_to_all(store, now())
         while await store.transact_in_thread(group_roles.purge_former_members, now()):
             pass

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from hexhub.domain.core import cluster_version, suspension_state
 from hexhub.domain.core.budget import Budget
-from hexhub.schema import ScimUser, User, digest
+from hexhub.schema import Identity, ScimUser, User, digest
 
 if TYPE_CHECKING:
     from cluster import Transaction, View
@@ -45,12 +45,19 @@ def find_new_match(view: View, user: User) -> ScimUser | None:
     free = [row for row in rows if row.is_active and account_of(view, row) is None]
     if not free or user.directory_sources or suspension_state.SCIM in user.suspended_by:
         return None
-    if any(row.is_active for row in of_account(view, user.username)):
+    owners = [row for row in of_account(view, user.username) if row.is_active]
+    if any(row.matches_login or row.exact_match == user.username for row in owners):
         return None
     # A second login, such as an administrative one, can share its owner's mailbox.
-    return min(
-        free, key=lambda r: (r.user_name.lower() not in user.verified_addresses, r.created_at)
-    )
+    named = [row for row in free if is_login_of(row, user)]
+    unlinked = [row for row in free if not any(view.find(Identity, "user", row.exact_match or ""))]
+    return min(named or ([] if owners else unlinked), key=lambda row: row.created_at, default=None)
+
+
+def is_login_of(row: ScimUser, user: User) -> bool:
+    """Whether a SCIM user's login, without its domain, is an account's name or mailbox."""
+    names = {each.partition("@")[0] for each in (user.username, *user.verified_addresses)}
+    return row.user_name.lower().partition("@")[0] in names
 
 
 def record(tx: Transaction, user: User | None) -> None:
@@ -73,5 +80,9 @@ def assign(tx: Transaction, id: str, username: str, *, is_exact: bool) -> None:
     for other in of_account(tx, username):
         if other.address_match == username:
             tx.put(replace(other, address_match=None))
-    if (row := tx.get(ScimUser, id)) is not None:
-        tx.put(replace(row, **{"exact_match" if is_exact else "address_match": username}))
+    row, user = tx.get(ScimUser, id), tx.get(User, username)
+    if row and is_exact:
+        tx.put(replace(row, exact_match=username))
+    elif row and user:
+        is_named = row.matches_login or is_login_of(row, user)
+        tx.put(replace(row, address_match=username, matches_login=is_named))

@@ -8,6 +8,7 @@ establish a match. An address only suspends (`address_matches`).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from itertools import chain, islice
 from typing import Literal, TypeAlias, TypeVar
@@ -172,7 +173,7 @@ def put_user(
     row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
     if before is not None:
         before = _with_current_match(tx, before)
-        row = _inherit_matches(before, row, now)
+        row = _inherit_matches(tx, issuer, before, row, now)
     tx.put(row)
     if before is not None and before.external_id not in (None, row.external_id):
         _change_external_id(tx, origin, issuer, before, row, now)
@@ -213,14 +214,24 @@ def _is_newcomer(before: ScimUser, row: ScimUser, now: datetime) -> bool:
     return before.external_id not in (None, row.external_id) and (is_recent or not before.is_active)
 
 
-def _inherit_matches(before: ScimUser, row: ScimUser, now: datetime) -> ScimUser:
+def _inherit_matches(
+    view: View, issuer: str, before: ScimUser, row: ScimUser, now: datetime
+) -> ScimUser:
     """`sync_account` records the exact match again."""
     match, at = before.address_match, before.reactivated_at
     if _is_newcomer(before, row, now):
         match = at = None
     elif row.is_active and not before.is_active:
-        at = now
-    return msgspec.structs.replace(row, address_match=match, exact_match=None, reactivated_at=at)
+        # A user who was provisioned as inactive has not left.
+        at = (
+            now
+            if match or account_of(view, issuer, row) or suspended_by_address(view, issuer, row)
+            else None
+        )
+    is_named = bool(match) and before.matches_login
+    return msgspec.structs.replace(
+        row, address_match=match, matches_login=is_named, exact_match=None, reactivated_at=at
+    )
 
 
 def _claims(urls: Iterable[str], row: ScimUser) -> list[str]:
@@ -266,13 +277,27 @@ def _has_exact_match(view: View, issuer: str, leaving: ScimUser, user: User) -> 
     )
 
 
-def record_suspensions(tx: Transaction, issuer: str, ids: Sequence[str]) -> int:
-    """Record the matches behind 0.8.0's suspensions, for one batch. Returns how many are done."""
+def needs_migration(view: View, issuer: str, row: ScimUser) -> bool:
+    """Whether a suspension by 0.8.0 lacks its match, or is outranked by an exact one."""
+    if row.is_active:
+        account = account_of(view, issuer, row)
+        return account is not None and bool(users.find(view, account.username).directory_sources)
+    return not row.address_match and bool(suspended_by_address(view, issuer, row))
+
+
+def migrate_suspensions(tx: Transaction, issuer: str, ids: Sequence[str], now: datetime) -> int:
+    """Migrate one batch of these SCIM users. Returns how many are done."""
     done = 0
     for id in Budget(tx).take(ids):
         done += 1
-        for user in suspended_by_address(tx, issuer, row) if (row := tx.get(ScimUser, id)) else ():
-            tx.put(msgspec.structs.replace(find_user(tx, id), address_match=user.username))
+        if (row := tx.get(ScimUser, id)) is None or not needs_migration(tx, issuer, row):
+            continue
+        if row.is_active and (account := account_of(tx, issuer, row)):
+            with suppress(Invalid):  # the token's creator needs an administrator
+                sync_account(tx, scim_token.ORIGIN, issuer, account, row, now)
+        else:
+            username = suspended_by_address(tx, issuer, row)[0].username
+            tx.put(msgspec.structs.replace(row, address_match=username))
     return done
 
 
@@ -303,7 +328,8 @@ def _change_external_id(
         if target is not None and target.username == account.username:
             tx.delete(account)
             return
-        if is_newcomer and row.is_active:
+        has_password = users.find(tx, account.username).password_hash is not None
+        if is_newcomer and row.is_active and (has_password or not before.is_active):
             for member in list(tx.find(ScimMember, "user", row.id)):
                 tx.delete(member)
         elif target is None and identities.of_user(tx, account.username) is None:

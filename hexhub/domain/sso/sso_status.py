@@ -134,11 +134,15 @@ def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
         holder = scim.holder_of(view, row)
         if holder is None or holder.disabled or (name := holder.username) in exact:
             continue
-        match, owner = address_matches.account_of(view, row), owners.get(name)
+        match = address_matches.account_of(view, row) or scim.account_of(view, issuer, row)
+        owner = owners.get(name)
         if match and match.username != name and (row.is_active or owner is None):
             yield Entry(row.user_name, f"matches {match.username}, but {name} now has its address")
-        elif row.is_active and owner and owner.id != row.id:
-            yield Entry(row.user_name, f"{name} has its address, but matches {owner.user_name}")
+        elif owner and owner.id != row.id and not match:
+            # After a deactivation, the account may be this leaver's, unless the logins rule that out.
+            is_settled = owner.matches_login and not address_matches.is_login_of(row, holder)
+            if row.is_active or not is_settled:
+                yield Entry(row.user_name, f"{name} has its address, but matches {owner.user_name}")
 
 
 def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:

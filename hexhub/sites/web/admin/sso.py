@@ -188,6 +188,7 @@ def _preview_sign_in(view: View, call: Call, result: SignInResult) -> SignInPrev
         for row in group_roles.mappings(view)
         if row.group in names
     ]
+    at = person.signed_in_at
     giving = {group for group, _ in rights}
     return SignInPreview(
         lets_in=settings is not None and settings.allows_groups(claimed, known),
@@ -196,7 +197,7 @@ def _preview_sign_in(view: View, call: Call, result: SignInResult) -> SignInPrev
         others=tuple(sorted(names - giving)),
         unknown=person.groups.why if person.groups.names is None else "",
         without_claim=person.groups.names == () and _lacks_claim(settings, result),
-        asks_again=person.signed_in_at is not None,
+        asks_again=at is not None and call.now - at < timedelta(minutes=10),
         is_watched=person.refresh_token is not None,
     )
 

@@ -81,6 +81,7 @@ async def change(call: Call) -> StreamResponse:
 
 def _split_addresses(text: str) -> list[str]:
     """Also accept a list from an email client, with entries such as `Nora Lee <nora@example.org>`."""
+    text = re.sub("[\\u034f\\u115f\\u1160\\u3164\\ufe00-\\ufe0f\\uffa0]", "", text)
     visible = "".join(each for each in text.lower() if unicodedata.category(each) != "Cf")
     # A quoted name starts an entry. Any other name is the words before its `<`.
     visible = re.sub(
@@ -90,7 +91,7 @@ def _split_addresses(text: str) -> list[str]:
     for line in reversed(re.split(r"[;\r\n]", visible)):
         is_name = False
         for word in reversed(re.findall(r"<|[^\s,<>]+", line)):
-            is_name = word == "<" or (is_name and "@" not in word)
+            is_name = word == "<" or (is_name and not re.search(r"@|\w\.\w\w", word))
             if not is_name and (address := word.strip(QUOTES)):
                 found.append(address)
     return list(dict.fromkeys(reversed(found)))

@@ -174,7 +174,9 @@ async def test_the_matches_and_suspensions_of_0_8_are_recorded(scim, has_left):
     await update(scim, id, active=not has_left)
     await store.transact(lambda tx: tx.put(replace(tx.get(ScimUser, id), address_match=None)))
 
-    await sso_group_roles.record_address_matches(store, scim.hub.hub.auth.sso.settings.issuer)
+    await sso_group_roles.record_address_matches(
+        store, scim.hub.hub.auth.sso.settings.issuer, scim.hub.hub.now()
+    )
 
     with store.view() as view:
         assert view.get(ScimUser, id).address_match == "olaf"
@@ -182,3 +184,29 @@ async def test_the_matches_and_suspensions_of_0_8_are_recorded(scim, has_left):
     await operate(scim.hub, accounts.resume, "olaf")
     await leave(scim, id, "delete")
     assert not await works(olaf)
+
+
+@pytest.mark.parametrize("leaver", ["owner", "second login"])
+async def test_the_owner_of_a_shared_mailbox_takes_the_match(scim, leaver):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    second, owner = await scim.add("olaf", "2", userName="adm-olaf"), await scim.add("olaf", "1")
+    await leave(scim, owner if leaver == "owner" else second, "deactivate")
+    assert await works(olaf) == (leaver != "owner")
+    assert await listed(scim, "address_conflicts") == {}
+
+
+async def test_a_first_activation_does_not_turn_a_correction_into_a_newcomer(scim):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    id = await scim.add("olaf", "wrong", active=False)
+    await update(scim, id, active=True)
+    await update(scim, id, externalId="1")
+    assert await works(olaf)
+
+
+async def test_a_linked_users_mistyped_address_matches_no_other_account(scim):
+    olaf, id = await scim.hub.user("olaf", address=ADDRESS), await scim.add("ann", "1")
+    await scim.sign_in("ann", "1")
+    await update(scim, id, emails=[{"value": ADDRESS}])
+    assert list(await listed(scim, "address_conflicts")) == ["ann@acme.example"]
+    await leave(scim, id, "deactivate")
+    assert await works(olaf)
