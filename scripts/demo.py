@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from scripts.demo_nodes import Node
+from scripts.demo_nodes import Node, copy_program
 from scripts.sample_packages import pack
 from scripts.temporary_hub import StepFailed, reserve_port, wait_for
 
@@ -28,6 +28,7 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 def create_nodes(root: Path, cleanup: ExitStack, password: str) -> list[Node]:
     """Return the upstream, and then the three members."""
+    copy_program(root)
     with ExitStack() as held:  # until all are chosen, so that none repeats
         ports = [held.enter_context(reserve_port()) for _ in range(8)]
     upstream, *members = nodes = [

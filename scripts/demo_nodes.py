@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import hashlib
 import json
+import shutil
 import subprocess
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
+import hexhub
 from hexhub.errors import HubError
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry
 from scripts import temporary_hub
 from scripts.sample_packages import Sample
 from scripts.temporary_hub import StepFailed, TemporaryHub
+
+
+def copy_program(root: Path) -> None:
+    """Nodes that run from the checkout register in its data/, where its commands would find them."""
+    shutil.copytree(Path(hexhub.__file__).parent, root / "hexhub")
 
 
 class Node:
@@ -26,7 +33,7 @@ class Node:
         (self._folder / "hexhub.toml").touch()
         self.address = f"{name}@127.0.0.1:{ports[1]}"
         self.settings = temporary_hub.isolated_settings(self._folder, *ports)
-        self.settings |= {"HEXHUB_NODE_NAME": name, "TMPDIR": str(root)}
+        self.settings |= {"HEXHUB_NODE_NAME": name, "TMPDIR": str(root), "PYTHONPATH": str(root)}
         self.hub = TemporaryHub(ports[0], self._folder / "hexhub.log", self.settings)
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -34,7 +41,7 @@ class Node:
         """Start the process without waiting."""
         command = [*temporary_hub.HEXHUB, "serve"]
         self._process = self._cleanup.enter_context(
-            temporary_hub.start_process(command, self.settings, self.hub.log)
+            temporary_hub.start_process(command, self.settings, self.hub.log, self._folder)
         )
 
     def wait_until_ready(self) -> None:

@@ -67,7 +67,13 @@ class TemporaryHub:
         """Run `hexhub` as the operator, and return its output. Raises StepFailed."""
         command = [*HEXHUB, *arguments]
         done = subprocess.run(
-            command, env=self.environment, input="", capture_output=True, text=True, check=False
+            command,
+            cwd=self.log.parent,
+            env=self.environment,
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
         )
         if done.returncode:
             raise StepFailed(f"hexhub {' '.join(arguments)} failed:\n{done.stderr}")

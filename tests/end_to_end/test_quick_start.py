@@ -79,8 +79,7 @@ def test_the_trial_uses_a_private_package_and_removes_its_profile(tmp_path, shel
     try:
         (link,) = re.findall(r"http\S+/first-run\S+", machine.run(START.splitlines()[0]))
         machine.run(f"curl -fsS -d '{form}' '{link}'")
-        trial = TRIAL.replace("acme --yes", "acme --yes --no-install")
-        output = paste(machine, shell, f"{trial}{UNDO}ls scripts/cluster.sh")
+        output = paste(machine, shell, f"{TRIAL}{UNDO}ls scripts/cluster.sh")
     finally:
         machine.run("./scripts/cluster.sh stop")
     assert "Hello, world" in output

@@ -11,6 +11,7 @@ import pytest
 
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages import tarball
+from hexhub.local.nodes import nodes
 from scripts import demo
 from scripts.sample_packages import EXAMPLES, pack
 from scripts.temporary_hub import StepFailed
@@ -48,6 +49,7 @@ def test_the_demo_matches_the_readme_and_mix_compiles_its_packages(tmp_path, mac
                 line = process.stdout.readline()
                 assert line, process.stderr.read()
                 printed += line
+            assert "upstream" not in [each.name for each in nodes(ROOT / "data")]
             url, password = re.search(r"(http\S+)/login as demo, password (\w+)", printed).groups()
             body = '{"name": "mix", "permissions": [{"domain": "repositories"}]}'
             created = machine.run(

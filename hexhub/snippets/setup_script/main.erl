@@ -243,9 +243,10 @@ logout(Dir) ->
     print("Signed out of ~ts.", [?HUB]).
 
 undo(Dir) ->
-    Profile = require_profile(Dir),
-    SignIn = stored_sign_in(Dir),
     Remaining = [["\n", describe_undo()] || Dir == default_directory()],
+    %% After the first project, the profile is already deleted.
+    Profile = try require_profile(Dir) catch throw:{failed, Message} -> fail("~ts~ts", [Message, Remaining]) end,
+    SignIn = stored_sign_in(Dir),
     remove_rebar3_authorities(Dir, Profile),
     delete_profile(Dir, Profile),
     revoke_sign_in(SignIn, Profile),

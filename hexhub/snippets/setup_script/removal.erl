@@ -3,24 +3,36 @@
 %%% They are only listed: they are committed, and a teammate may still need them.
 
 describe_removal(Projects) ->
+    describe_removal(Projects, []).
+
+describe_removal(Projects, MorePatterns) ->
     Files = lists:uniq([File || #{selector := Selector} = Project <- Projects,
                                 File <- [Selector, maps:get(file, Project, "mix.exs")]]),
     %% The children of an umbrella fail without the file that they name.
     MayDelete = fun(File) -> lists:member(File, ["config/config.exs", "rebar.config.script"]) andalso mix_children() == [] end,
-    [describe_added_lines(File, MayDelete(File)) || File <- Files].
+    [describe_added_lines(File, MayDelete(File), MorePatterns) || File <- Files] ++
+        ["\n  The umbrella's other mix.exs files have these options too. To list them, run this command in its root."
+         || lists:any(fun(File) -> filename:pathtype(File) == absolute end, Files)].
 
-describe_added_lines(File, MayDelete) ->
+describe_added_lines(File, MayDelete, MorePatterns) ->
     Source = read(File),
-    Pattern = ["(?:^[ \\t]*)?(?:", lists:join("|", added_patterns(filename:basename(File))), ")"],
+    Pattern = ["(?:^[ \\t]*)?(?:", lists:join("|", added_patterns(filename:basename(File)) ++ MorePatterns), ")"],
     LineAt = fun(Offset) -> 1 + length(binary:matches(binary:part(Source, 0, Offset), <<"\n">>)) end,
+    Lines = binary:split(Source, <<"\n">>, [global]),
     IsEmptied = matches(re:replace(Source, Pattern, "", [multiline]), "\\A\\s*(import Config\\s*)?\\z"),
     case re:run(Source, Pattern, [global, multiline, {capture, first}]) of
         nomatch -> [];
         {match, _} when IsEmptied, MayDelete -> format("~n  ~ts: the whole file", [File]);
         {match, Found} ->
-            [format("~n  ~ts:~b: ~ts", [File, LineAt(Start) + Number - 1, string:trim(Line, trailing)])
+            [describe_line(File, LineAt(Start) + Number - 1, Line, Lines)
              || [{Start, Size}] <- Found,
                 {Number, Line} <- lists:enumerate(binary:split(binary:part(Source, Start, Size), <<"\n">>, [global]))]
+    end.
+
+describe_line(File, Number, Text, Lines) ->
+    case matches(lists:nth(Number, Lines), ["^\\s*\\Q", re:replace(Text, "\\s+$", ""), "\\E\\s*$"]) of
+        true -> format("~n  ~ts:~b: ~ts", [File, Number, string:trim(Text, trailing)]);
+        false -> format("~n  ~ts, only this part of line ~b: ~ts", [File, Number, string:trim(Text)])
     end.
 
 %% The widest match comes first, so that no empty option remains.
@@ -40,7 +52,9 @@ describe_undo() ->
     try
         [_ | _] = Selecting = [Project || Project <- projects(), has_selector(Project)],
         format("This project still selects the hub, so its builds will stop. If your team no longer uses the hub, remove:~n~ts~n~n"
-               "Also remove the dependencies and options that name its organizations.", [describe_removal(Selecting)])
+               "Also remove any other dependencies and options that name its organizations.",
+               [describe_removal(Selecting, [["# ", purpose(package), "\\.(?:\\s+organization: \"\\w+\",?)?"],
+                                             "^\\{hex, \\[\\{repos, \\[(?:#\\{name => <<\"hexpm:\\w+\">>\\}(?:, )?)+\\]\\}\\]\\}\\."])])
     catch
         _:_ -> "In each project that should no longer use the hub, remove the lines listed at " ?PUBLIC_URL
                "/help/manual/reference/clients#selector-lines"

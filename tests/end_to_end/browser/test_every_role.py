@@ -15,6 +15,7 @@ from tests.end_to_end.browser.conftest import PATIENCE_MS
 from tests.end_to_end.browser.crawler import ROUTER, Crawler, Submit
 from tests.end_to_end.browser.roles_hub import ROLES, RolesHub
 from tests.end_to_end.browser.tabs import PageContent
+from tests.hexhub import grants
 from tests.support.node import PASSWORD
 
 EXEMPT = {
@@ -63,6 +64,8 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) ->
     account = {"username": f"new_{role}", "email": "newcomer@example.org"}
     publisher = {"issuer": "ci", "sources": "acme/other", "package": "planned"}
     hook = {"url": site.receiver_url}
+    if submit.pattern == "/oauth/device":
+        return {"user_code": site.run(grants.device(site.hub, "api:read"))["user_code"]}
     by_route = {
         "/admin/sso/groups": {"group": "developers"},
         "/admin/cached-packages/evict": {"all": "on"},

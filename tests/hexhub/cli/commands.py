@@ -19,6 +19,7 @@ from aiohttp.web import ServerRunner, UnixSite
 from hexhub import cli
 from hexhub.cli.framework import targets
 from hexhub.cli.framework.commands import COMMAND_MODULES
+from hexhub.cli.framework.groups import ALIASES
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.server import HttpServer
 from hexhub.local import control_socket
@@ -86,6 +87,7 @@ class RemoteNode(Node):
 
 
 def _works_remotely(command: str = "", subcommand: str = "") -> bool:
+    command = ALIASES.get(command, command)
     paths = (command, f"{command} {subcommand}")
     return command in COMMAND_MODULES and all(map(targets.uses_operator_routes, paths))
 

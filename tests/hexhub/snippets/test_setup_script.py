@@ -299,7 +299,7 @@ PHOENIX = 'import Config\n\n# Must remain at the bottom.\nimport_config "#{confi
 @pytest.mark.parametrize("files", [{}, {"config/config.exs": PHOENIX, "config/dev.exs": "[]\n"}])
 def test_removing_the_listed_lines_restores_a_project(machine, files):
     machine.run("mix new .")
-    write(machine, files | {"rebar.config": f"{{hex, [{REPOS}]}}."})
+    write(machine, files | {"rebar.config": "{deps, []}.\n"})
     machine.run(f"cp -r . ~/before && {EDIT}")
     assert not files or read(machine, "config/config.exs").endswith(PHOENIX[13:])
     listing = re.compile(r"^  (\S+?):(\d*)", re.M)
@@ -307,7 +307,7 @@ def test_removing_the_listed_lines_restores_a_project(machine, files):
     listed = listing.findall(machine.run("escript ~/script added"))
     moved = machine.try_run(f"sed -i s/hexhub.platform/new/g ~/script && {EDIT}")
 
-    assert (moved.code, listing.findall(moved.text)) == (1, listed)
+    assert (moved.code, listing.findall(moved.text)) == (1, listed[:-1])  # without the organization
     for file, line in reversed(listed):
         machine.run(f"sed -i {line}d {file}" if line else f"rm {file}")
     machine.run("diff -rNB ~/before .")
@@ -318,3 +318,8 @@ def test_nested_projects_without_a_selector_are_named(machine):
     write(machine, {f"{each}/mix.exs": project() for each in folders})
     write(machine, {"ready/config/config.exs": setup_script.render_file("selector.exs", URL)})
     assert "directories: libs/exla, nx\n" in machine.run("escript ~/script nested")
+
+
+def test_a_line_with_other_code_is_not_listed_as_a_whole(machine):
+    write(machine, {"mix.exs": project(", hex: [http_timeout: 60]")})
+    assert f"only this part of line 5: {PIN}" in machine.run(f"{EDIT} && escript ~/script added")

@@ -16,6 +16,7 @@ NONE: Mapping[str, str] = MappingProxyType({})
 FORMATS = {
     "email": "Enter an email address such as name@example.com.",
     "name": "Use lowercase letters, digits and underscores.",
+    "organization": "Use lowercase letters, digits and underscores.",
     "username": "Use lowercase letters, digits, underscores, hyphens and periods.",
 }
 SENTENCES = tuple(

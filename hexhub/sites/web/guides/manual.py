@@ -56,8 +56,8 @@ class Page:
     """A rendered page, which is cached for all readers and so contains nothing about a hub.
 
     `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
-    pairs. `code_spans` has each section's inline code by its URL, and `openings` its first
-    sentence. `moved` has the URL for each former anchor.
+    pairs. `code_spans` has each section's inline code by its URL, and `passages` its possible
+    excerpts. `moved` has the URL for each former anchor.
     """
 
     title: str
@@ -65,7 +65,7 @@ class Page:
     contents: list[tuple[str, str]]
     sections: list[Item]
     code_spans: dict[str, list[str]]
-    openings: dict[str, str]
+    passages: dict[str, list[str]]
     moved: dict[str, str]
 
 
@@ -116,7 +116,7 @@ def _render(name: str) -> Page:
         for section, (start, end) in zip(sections, pairwise([*headings, len(tokens)]), strict=True)
     }
     code_spans = {ref: _code_spans(body) for ref, body in bodies.items()}
-    openings = {ref: _opening(body) or _opening(tokens) for ref, body in bodies.items()}
+    passages = {ref: _passages(body) or _passages(tokens)[:1] for ref, body in bodies.items()}
     blocks = _extract_snippets(tokens)
     html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
     for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
@@ -131,7 +131,7 @@ def _render(name: str) -> Page:
     for block, text in zip(blocks, rest, strict=True):
         parts += block, text
     moved = {old: _url(new, "") for old, new in moved_sections().get(name, {}).items()}
-    return Page(title, parts, contents, sections, code_spans, openings, moved)
+    return Page(title, parts, contents, sections, code_spans, passages, moved)
 
 
 def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:
@@ -160,11 +160,19 @@ def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -
     ]
 
 
-def _opening(tokens: list[Token]) -> str:
-    """Return the first sentence outside of tables and code blocks."""
-    texts = (_text(text) for start, text in pairwise(tokens) if start.type == "paragraph_open")
-    sentence = re.split(r"(?<=[.?]) ", next(filter(None, texts), ""), maxsplit=1)[0]
-    return re.sub(":$", ".", sentence)
+def _passages(tokens: list[Token]) -> list[str]:
+    """Return a section's sentences and table rows, without code blocks."""
+    found: list[str] = []
+    cells: list[str] = []
+    for token, following in pairwise(tokens):
+        if token.type == "paragraph_open":
+            found += re.split(r"(?<=[.?]) ", re.sub(":$", ".", _text(following)))
+        elif token.type == "td_open":
+            cells.append(_text(following))
+        elif token.type == "tr_close":
+            found.append(" · ".join(filter(None, cells)))
+            cells = []
+    return list(filter(None, found))
 
 
 def _code_spans(tokens: list[Token]) -> list[str]:

@@ -48,8 +48,8 @@ def _search(pages: dict[str, manual.Page], query: str) -> list[Hit]:
     if _searcher is None:
         terms = vocabulary.load()
         spans = {ref: each for page in pages.values() for ref, each in page.code_spans.items()}
-        openings = {ref: each for page in pages.values() for ref, each in page.openings.items()}
-        _searcher = Searcher(split_pages(pages, terms.topics), terms, spans, openings)
+        passages = {ref: each for page in pages.values() for ref, each in page.passages.items()}
+        _searcher = Searcher(split_pages(pages, terms.topics), terms, spans, passages)
     return _searcher.search(query)
 
 

@@ -91,15 +91,16 @@ class Index:
         rows = self._connection.execute("select rowid from topics(?)", (_expression([phrase]),))
         return [row for (row,) in rows]
 
-    def highlight(self, text: str, phrases: Sequence[Phrase]) -> tuple[str, ...]:
-        """Return a text in pieces. Every second piece is a match."""
+    def excerpt(self, passages: Sequence[str], phrases: Sequence[Phrase]) -> tuple[str, ...]:
+        """Return the first passage with the most matched words. Every second piece is a match."""
         try:
-            self._connection.execute("insert into scratch values (?)", (text,))
-            row = self._connection.execute(
-                "select highlight(scratch, 0, char(1), char(1)) from scratch(?)",
+            self._connection.executemany("insert into scratch values (?)", zip(passages))
+            rows = self._connection.execute(
+                "select highlight(scratch, 0, char(1), char(1)) from scratch(?) order by rowid",
                 (_expression(phrases),),
-            ).fetchone()
-            return tuple(row[0].split("\1")) if row else (text,)
+            )
+            found = [tuple(text.split("\1")) for (text,) in rows] or [tuple(passages[:1])]
+            return max(found, key=lambda pieces: len({each.lower()[:5] for each in pieces[1::2]}))
         finally:
             self._connection.rollback()
 

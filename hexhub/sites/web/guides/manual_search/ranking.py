@@ -53,9 +53,9 @@ class Searcher:
         pages: Mapping[str, Sequence[Item]],
         vocabulary: Vocabulary,
         code_spans: Mapping[str, Sequence[str]],
-        openings: Mapping[str, str],
+        passages: Mapping[str, Sequence[str]],
     ) -> None:
-        self._openings = openings
+        self._passages = passages
         self._index = Index(pages, vocabulary.topics)
         self._parser = QueryParser(self._index, vocabulary)
         self._definitions = Definitions(self._index.sections)
@@ -133,7 +133,7 @@ class Searcher:
     def _hit(self, number: int, terms: Sequence[Term], excerpt: tuple[str, ...] = ()) -> Hit:
         section = self._index.sections[number][1]
         phrases = [phrase for term in terms for phrase in term.variants]
-        excerpt = excerpt or self._index.highlight(self._openings.get(section.ref, ""), phrases)
+        excerpt = excerpt or self._index.excerpt(self._passages.get(section.ref, ()), phrases)
         return Hit(section.kind, section.ref, section.title, excerpt)
 
 

@@ -261,6 +261,8 @@ async def test_manual_pages_are_served_while_a_search_runs(monkeypatch):
 
 
 async def test_an_excerpt_marks_the_matches():
+    hit, *_ = await manual_search.search("CycloneDX")
+    assert {piece.lower() for piece in hit.excerpt[1::2]} == {"cyclonedx"}
     hit, *_ = await manual_search.search("drain")
     assert hit.excerpt == (
         "On the node, run ",
