@@ -56,11 +56,13 @@ class History:
                 period.has_warned = True
                 log.warning(f"{noun} persists", **_describe(each))
 
-    def problems(self, lasting_s: float) -> list[Condition]:
-        """Return the current problems that have lasted this long."""
-        found = (each for each in self._roots if each.impact == "problem")
-        since = self._now() - lasting_s
-        return [each for each in found if self._periods[each.id, "problem"].since <= since]
+    def problems(self) -> list[Condition]:
+        """Return the current problems."""
+        return [each for each in self._roots if each.impact == "problem"]
+
+    def ages(self) -> dict[str, float]:
+        """Return the seconds that each current problem has lasted."""
+        return {c.id: self._now() - self._periods[c.id, "problem"].since for c in self.problems()}
 
     def has_cleared(self, problem: str, members: Sequence[str], for_s: float) -> bool:
         """Whether a problem has been absent this long, and its members' results are known."""

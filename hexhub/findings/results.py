@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import islice
 
 import msgspec
 
@@ -23,6 +24,7 @@ from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import NEVER
 
 SHARED_BYTES_MAX = 16 * 1024
+SHARED_AGES_MAX = 50
 OUTDATED_S = 120.0
 """A member whose event loop hangs keeps sending its last report."""
 DRAIN_ALLOWANCE_S = 7200.0
@@ -41,7 +43,10 @@ class SharedFindings(msgspec.Struct, frozen=True, kw_only=True):
     completed: dict[str, str] = {}
     """The last token of each member that this one has completed."""
     vitals: Vitals | None = None
-    """Since 0.9.0."""
+    """Since 0.9.0, like the following."""
+    drain_ages: dict[str, float] = {}
+    """The seconds since each member was drained."""
+    problem_ages: dict[str, float] = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +73,25 @@ class Findings:
         self.note_drains()
         self.history.update(conditions.group(self.current()))
 
-    def note_drains(self) -> None:
-        """A member that stops while it is drained remains in maintenance."""
+    def note_drains(self) -> bool:
+        """Return whether the drained members changed. One that stops remains in maintenance."""
+        before = set(self._drained_at)
+        for shared in self.received().values():  # for a drain before this node started
+            for name, age_s in shared.drain_ages.items():
+                self._drained_at.setdefault(name, self._clock.monotonic() - age_s)
         for name, each in self.vitals().items():
             if each.is_drained:
                 self._drained_at.setdefault(name, self._clock.monotonic())
             else:
                 self._drained_at.pop(name, None)
+        return before != set(self._drained_at)
+
+    def lasting_problems(self, lasting_s: float) -> list[conditions.Condition]:
+        """Return the current problems that any member has observed for this long."""
+        ages = [self.history.ages(), *(each.problem_ages for each in self.received().values())]
+        return [
+            c for c in self.history.problems() if max(a.get(c.id, 0) for a in ages) >= lasting_s
+        ]
 
     def vitals(self) -> dict[str, Vitals]:
         """Return the figures of this node and the reachable members."""
@@ -194,6 +211,8 @@ class Findings:
                 request=request,
                 completed=completed,
                 vitals=self.meter.read(),
+                drain_ages={n: self._clock.monotonic() - at for n, at in self._drained_at.items()},
+                problem_ages=dict(islice(self.history.ages().items(), SHARED_AGES_MAX)),
             )
         )
 

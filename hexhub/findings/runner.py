@@ -26,6 +26,7 @@ from hexhub.runtime.task_runner import Task, describe
 INTERVAL_S = 20.0
 DEBOUNCE_S = 1.0
 POLL_S = 0.1
+ANNOUNCE_S = 5.0
 TIMEOUTS_S = {Cost.MEMORY: 30.0, Cost.IO: 30.0, Cost.TABLES: 90.0, Cost.VENDOR: 90.0}
 FOR_OPERATOR, FOR_MEMBERS = "operator", "members"
 
@@ -85,6 +86,20 @@ class CheckRunner:
         """Run every check and probe on all members. The run continues after `wait_s`."""
         self._is_requested = True
         await asyncio.wait([self._start(FOR_OPERATOR, self._run_for_operator)], timeout=wait_s)
+
+    async def announce_drain(self) -> None:
+        """Wait until the members know whether this node is drained, because it may stop next."""
+        self._share()
+        self._health.changed.set()
+        self._wake.set()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ANNOUNCE_S):
+                while self._is_serving and any(  # noqa: ASYNC110
+                    (self._health.name in each.drain_ages) != self._health.node.drained
+                    for each in self._findings.received().values()
+                    if each.vitals
+                ):
+                    await asyncio.sleep(POLL_S)
 
     async def close(self) -> None:
         """Cancel the running checks."""
@@ -184,7 +199,9 @@ class CheckRunner:
     def _handle_reports(self, has_health_changed: bool) -> None:
         if has_health_changed:
             self._wake.set()
-        self._findings.note_drains()
+        if self._findings.note_drains():
+            self._share()
+            self._health.changed.set()
         if self._is_serving and self._open_requests():
             self._start(FOR_MEMBERS, self._run_for_members)
 

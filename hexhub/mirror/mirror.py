@@ -34,7 +34,7 @@ from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
-from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.client.upstream import PROBED_FILES, Upstream, UpstreamSettings
 from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.triggers import ReadAhead
@@ -267,15 +267,31 @@ class Mirror:
 
     async def probe_access(self) -> str:
         """Test whether the upstream serves this node. Return the problem, if any."""
+        names = self.index.get("names")
+        known: dict[str | None, str | None]
+        known = {names.path: names.etag} if names else self._sample("packages/")
+        if problem := await self._probe_files(known or {None: None}):
+            return problem
+        # A web filter may block only archives.
+        if failed := self.upstream.failed_tarballs:
+            known = self._sample("tarballs/") | dict.fromkeys(failed)
+            if len(known) >= PROBED_FILES and not (problem := await self._probe_files(known)):
+                failed.clear()
+        return problem
+
+    def _sample(self, prefix: str) -> dict[str | None, str | None]:
         with self.index.store.view() as view:
-            entries = list(islice(self.index.scan(view, prefix="packages/"), 3))
-        # Without a list, one refusal proves nothing: the upstream may have deleted that package.
-        rows, problems = [names] if (names := self.index.get("names")) else entries, []
-        for row in rows:
-            if not (problem := await self.upstream.probe_access(row.path, row.etag)):
+            rows = islice(self.index.scan(view, prefix=prefix), PROBED_FILES)
+            return {row.path: row.etag for row in rows}
+
+    async def _probe_files(self, etags: dict[str | None, str | None]) -> str:
+        """Return the first problem, unless the upstream serves one of these files."""
+        problems = []
+        for path, etag in etags.items():
+            if not (problem := await self.upstream.probe_access(path, etag)):
                 return ""
             problems.append(problem)
-        return problems[0] if problems else await self.upstream.probe_access(None, None)
+        return problems[0]
 
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""

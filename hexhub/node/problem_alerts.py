@@ -26,7 +26,7 @@ async def _report(hub: Hub) -> None:
         if not cluster_version.all_members_run(view, "0.9.0"):  # older ones lack the template
             return
         alerts = problem_alerts.current(view, hub.now())
-    for each in history.problems(ALERT_AFTER_S):
+    for each in hub.findings.lasting_problems(ALERT_AFTER_S):
         if each.id not in alerts:
             first = each.findings[0]
             problem = problem_alerts.Problem(

@@ -16,6 +16,8 @@ from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
 PROBE_INTERVAL_S = 3.0
 REPAIR_INTERVAL_S = 300.0
+FIRST_REPAIR_S = 30.0
+"""Before the leader would report earlier damage as resolved."""
 FIRST_SCRUB_S = 60.0
 SCAN_RETRY_S = 60.0
 
@@ -46,6 +48,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         "storage_repair",
         integrity.repair_known,
         REPAIR_INTERVAL_S,
+        initial_delay_s=FIRST_REPAIR_S,
         wake=retries["storage_repair"],
         resources=partial(_invalidating_responses, hub),
     )

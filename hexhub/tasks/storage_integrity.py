@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
+from itertools import islice
 
 import structlog
 
@@ -27,6 +28,7 @@ from hexhub.storage.replica_cache import bulk_reads
 SCRUB_INTERVAL_S = 3600
 SCRUB_BYTES_PER_S = 4 << 20
 SCRUB_OBJECTS_PER_S = 50
+DAMAGE_FILE = "damaged-objects"
 RECHECK_MAX = 20
 REPAIR_MAX = 100
 """Damaged objects per background repair. The hourly scrub handles all of them."""
@@ -70,6 +72,7 @@ class StorageIntegrity:
         self._refetch = refetch
         self._now = now
         self._scrubbed_hour: int | None = None
+        self._saved: bytes | None = None
         self.writable = True
         """The result of the last probe."""
 
@@ -116,9 +119,19 @@ class StorageIntegrity:
 
     async def repair_known(self) -> None:
         """Repair objects that a request or an earlier check found damaged."""
-        await self._resolve(
-            _sample(self._damage.snapshot(), REPAIR_MAX), IntegrityReport(), repair=True
-        )
+        suspects = _sample(self._damage.snapshot(), REPAIR_MAX)
+        # Without the saved checksums, a restart would report the damage as repaired.
+        file, saved = self._node.settings.directory / DAMAGE_FILE, self._saved or b""
+        if self._saved is None:
+            with suppress(OSError):
+                saved = await asyncio.to_thread(file.read_bytes)
+            suspects |= {saved[start : start + 32] for start in range(0, len(saved), 32)}
+        await self._resolve(suspects, IntegrityReport(), repair=True)
+        self._saved = saved
+        if (current := b"".join(islice(self._damage.snapshot(), REPAIR_MAX))) != saved:
+            with suppress(OSError):  # the disk may be full
+                await asyncio.to_thread(file.write_bytes, current)
+                self._saved = current
 
     async def probe(self) -> None:
         """Update `writable`, and recheck a sample of the missing objects to detect recovery."""
@@ -249,6 +262,8 @@ class StorageIntegrity:
             sources.append(partial(cache.upload_cached, checksum))
         sources += [partial(self._refetch, row) for row in rows]
         reason = "no peer, cache or upstream has a copy"
+        if checksum in self._damage.unreadable:
+            reason = "the file is unreadable and may be intact: check its owner and permissions"
         for source in sources:
             try:
                 await source()

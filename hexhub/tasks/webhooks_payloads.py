@@ -83,4 +83,5 @@ def path_of(record: AuditRecord) -> str:
         page = f"/orgs/{quote(record.organization)}"
         tab = {"organization": "members", "key": "keys", "policy": "policies"}.get(kind, "audit")
         return webhooks.page_path(record.organization) if kind == "hook" else f"{page}?show={tab}"
-    return {"hook": webhooks.page_path(""), "key": "/admin/keys"}.get(kind, "/admin/audit")
+    pages = {"hook": webhooks.page_path(""), "key": "/admin/keys", "problem": "/admin"}
+    return pages.get(kind, "/admin/audit")

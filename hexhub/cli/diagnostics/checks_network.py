@@ -184,7 +184,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield Finding("upstream", "bad" if config.upstream_auth_key else "note", problem, fix)
     elif refusal:
         yield Finding("upstream", "note", f"{host} refused the request ({refusal})", fix)
-    elif status == 429 or status >= 500:
+    elif status == 429 or (status >= 500 and status != 501):  # 501: it lacks only HEAD
         problem, fix = f"{host} returned status {status}", "check the upstream and any proxy"
         yield Finding("upstream", "note", problem, fix, cause="upstream_outage")
     elif status in (401, 403):

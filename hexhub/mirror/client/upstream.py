@@ -8,7 +8,7 @@ callback has verified it. The lists have their own circuit breaker.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable
 from contextlib import (
     AbstractAsyncContextManager,
@@ -57,6 +57,8 @@ Site: TypeAlias = Literal["repo", "api", "builds"]
 PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "public_key"}
 """An upstream hub responds to these without its own upstream. A 404 is a response too."""
+PROBED_FILES = 3
+"""One refusal proves nothing: the upstream may have deleted that file."""
 REDIRECTS_MAX = 3
 READ_AHEAD_PAUSE_S = 3600.0
 """After a 429, the remaining rate limit belongs to clients."""
@@ -163,6 +165,8 @@ class Upstream:
         """The repository files that passed verification or were unchanged."""
         self.valid_entries = 0
         """Those of them that are a package's registry entry."""
+        self.failed_tarballs: deque[str] = deque(maxlen=PROBED_FILES)
+        """The latest paths that failed since a tarball last arrived."""
         self.has_sent_hub_header = False
         self.has_sent_relay_header = False
         self.watch: Watch = unwatched
@@ -432,14 +436,18 @@ class Upstream:
                         reply = await self._request(site, path, stack, size_max, traced, count)
                 except (Retryable, BadUpstreamResponse):
                     suspect()
+                    self._record_tarball(path, has_failed=True)
                     raise
                 except NotFound as error:  # only a probe distinguishes a block from a missing file
                     is_refusal = isinstance(error, AccessDenied) or "If-None-Match" in headers
                     if is_refusal and site == "repo":
                         suspect()
+                    if isinstance(error, AccessDenied) and not error.upstream_message:
+                        self._record_tarball(path, has_failed=True)
                     raise
-                if isinstance(reply, Fetched) and reply.content_type == "text/html":
+                if is_page := isinstance(reply, Fetched) and reply.content_type == "text/html":
                     suspect()  # a web filter's page
+                self._record_tarball(path, has_failed=is_page)
                 return reply
 
         try:
@@ -453,6 +461,14 @@ class Upstream:
             raise
         self.results["ok" if isinstance(result, Fetched) else "not_modified"] += 1
         return result
+
+    def _record_tarball(self, path: str, *, has_failed: bool) -> None:
+        if not path.startswith("tarballs/"):
+            return
+        if not has_failed:
+            self.failed_tarballs.clear()
+        elif path not in self.failed_tarballs:
+            self.failed_tarballs.append(path)
 
     async def _request(
         self,

@@ -104,8 +104,8 @@ def test_alias_resolves_without_shadowing_a_command(alias, name):
 
 async def test_aliases_accept_global_options_and_still_ask_for_confirmation(tmp_path, transport):
     async with operated(tmp_path, transport) as node:
-        where = ("--data-dir", str(node.data_dir))
-        listed = await node("webhook", "ls", "--json", *where, DATA_DIR=str(tmp_path / "other"))
+        where = ("--data-dir", str(node.data_dir)) if transport == "socket" else ()
+        listed = await node("hook", "ls", "--json", *where, DATA_DIR=str(tmp_path / "other"))
         assert (listed.code, listed.out) == (0, "[]\n")
         assert (await node("user", "add", "mara", "--email", "mara@example.org")).code == 0
         assert (await node("user", "remove", "mara", stdin="n\n")).code == 1

@@ -192,7 +192,9 @@ async def test_an_apply_lists_unmanaged_access_without_changing_it(via):
         assert publisher.endswith(via.unpublish)
     files = {"files": [{"organizations": {"acme": {}}}]}
     released = await via.admin.put("/api/admin/setup", files)
-    assert (released.value, "Unmanaged" in released.headers["x-hex-message"]) == ([], True)
+    assert (released.value, "x-hex-message" in released.headers) == ([], False)
+    files["files"][0]["rules"] = ["cooldown 3d"]
+    assert "Unmanaged" in (await via.admin.put("/api/admin/setup", files)).headers["x-hex-message"]
     assert await via.apply("rules: [cooldown 7d]") == []
     for notice in (member, publisher):
         await via.command(notice.partition("run: hexhub ")[2])

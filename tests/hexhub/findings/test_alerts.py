@@ -1,17 +1,23 @@
 """Failing requests are never green, and only a lasting problem notifies the administrators."""
 
 from contextlib import AsyncExitStack
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.web import Response
 
+from hexhub.errors import NotFound
 from hexhub.findings import conditions
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.mail.text import render_email
 from hexhub.node import problem_alerts
 from hexhub.node.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
+from hexhub.sites.shared.membership.cluster_members import set_drained
+from hexhub.tasks.storage_integrity import StorageIntegrity
 from tests.hexhub.mirror.release_checks import add_rules, open_world
+from tests.hexhub.packages import package
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
@@ -113,6 +119,36 @@ async def test_an_upstream_that_fails_valid_requests_is_never_green(world, statu
         await wait_for(client, [])
 
 
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [(403, ("problem", "upstream_refuses")), (503, ("degraded", "upstream_outage"))],
+)
+async def test_an_upstream_that_fails_only_tarballs_is_never_green(world, status, expected):
+    client = (await world.start("hub", upstream_retry_attempts="0")).hub
+    async with monitored(client.hub):
+        for name in ("oak", "elm", "ash"):
+            assert await client.hub.mirror.probe_access() == ""
+            world.upstream.statuses[path := f"/tarballs/{name}-1.0.0.tar"] = status
+            assert (await client.nobody.get(f"/repo{path}")).status != 200
+        await wait_for(client, [expected])
+        world.upstream.statuses.clear()
+        await wait_for(client, [])
+
+
+async def test_a_restart_does_not_forget_damaged_objects(hub):
+    mara = await hub.user("mara")
+    tarball = package("acorn", "1.0.0")
+    assert (await mara.post("/api/publish", data=tarball)).status == 201
+    checksum, damage = sha256(tarball), hub.hub.storage.damage
+    (await hub.hub.storage.open(checksum)).path.unlink()
+    damage.record(checksum, "missing")
+    await hub.hub.files.integrity.repair_known()
+    damage.discard(checksum)
+    refetch = AsyncMock(side_effect=NotFound)
+    await StorageIntegrity(hub.hub.node, hub.hub.storage, refetch, hub.hub.now).repair_known()
+    assert checksum in damage
+
+
 @pytest.mark.release
 async def test_scaling_and_restarts_are_silent_and_a_cluster_notifies_once(world):
     members, monitors = {}, {}
@@ -124,7 +160,10 @@ async def test_scaling_and_restarts_are_silent_and_a_cluster_notifies_once(world
             monitors[name] = await stack.enter_async_context(AsyncExitStack())
             await monitors[name].enter_async_context(monitored(client.hub))
         await members["a"].user("root", admin=True)
-        await members["b"].hub.node.drain()
+        drained = members["b"].hub
+        await eventually(lambda: len(drained.findings.received()) == 2)
+        await set_drained(drained, drained=True)
+        assert [list(r.drain_ages) for r in drained.findings.received().values()] == [["b"]] * 2
         await after(20, *members.values())
         assert (shown(client.hub), subjects(client.hub)) == ([("maintenance", "drained b")], [])
 

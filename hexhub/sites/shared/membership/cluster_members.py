@@ -190,6 +190,7 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
     except OSError as error:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
     structlog.get_logger().info("node drained" if drained else "node undrained")
+    await hub.checks.announce_drain()
     return {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
 
 
