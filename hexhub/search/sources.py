@@ -24,6 +24,7 @@ DATA_MAX = 32_000_000
 DATA_VALUES_MAX = 500_000
 PAGE_MAX = 2_000_000
 UNINDEXED = ("404.html", "search.html")
+NAVIGATION = re.compile(r'<span class="sr-only">[^<]{0,100}</span>')
 
 SEARCH_DATA = re.compile(
     r"(?:dist/)?search_data-[0-9A-Za-z]+\.js|search-data\.json|search_data\.js"
@@ -122,5 +123,5 @@ def _members(path: str, page: str) -> Iterator[Item]:
     for each in docs_entries.page_entries(page):
         kind = {"t:": "type", "c:": "callback"}.get(each.names[0][:2])
         title = module + separator + each.names[0][2 if kind else 0 :]
-        text = html_text.extract(each.html, TEXT_MAX)[1]
+        text = html_text.extract(NAVIGATION.sub("", each.html), TEXT_MAX)[1]
         yield Item(kind or "function", f"{path}#{each.anchor}", title[:TITLE_MAX], text)

@@ -189,6 +189,7 @@ async def test_an_offline_hub_searches_the_imported_docs_of_a_project(pair, sett
         await succeed(outside, "export", export)
     pair.between.requests.clear()
     async with operated(tmp_path / "inside", offline="true", **settings) as inside:
+        inside.hub.clock.timings.search_wait_s = PATIENCE_S
         await succeed(inside, "import", export)
         sam, browser = await sign_up(inside.hub, "sam")
         await inside.hub.organization("acme", sam)

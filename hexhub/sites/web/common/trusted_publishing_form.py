@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
@@ -13,7 +14,7 @@ from hexhub.sites.web.common.form_pipelines import form_text
 if TYPE_CHECKING:
     from cluster import View
 
-FIELDS = ("issuer", "sources", "workflow", "environment")
+FIELDS = ("issuer", "sources", "workflow", "branch", "environment")
 NAMES = {"claims": "sources"}
 """Maps domain field names to form field names."""
 
@@ -52,6 +53,8 @@ def _claims(call: Call, issuer: str) -> dict[str, str]:
     claims = {claim: form_text(call, "sources")}
     if not (branch := form_text(call, "branch").strip().removeprefix("refs/heads/")):
         return claims
+    if re.search(r"[\s*?\[,]|^refs/", branch):
+        raise Invalid({"branch": "enter one branch, not a pattern or a tag"})
     if kind == "gitlab":  # its `ref` is the same for a tag of that name
         return claims | {"ref": branch, "ref_type": "branch"}
     return claims | {"ref": f"refs/heads/{branch}"}

@@ -103,7 +103,7 @@ def _is_mirrored(call: Call, diff: Diff) -> bool:
     if (mirror := call.hub.mirror) is None or diff.repository != PUBLIC:
         return False
     cached = (mirror.cached.tarball(diff.name, each) for each in (diff.old, diff.new))
-    return not mirror.upstream.settings.offline or all(cached)
+    return not (mirror.upstream.settings.offline or call.actor.anonymous) or all(cached)
 
 
 def _is_hosted(call: Call, diff: Diff) -> bool:
@@ -130,7 +130,7 @@ async def diffs(call: Call) -> StreamResponse:
 
 def _address(call: Call, diff: Diff) -> str:
     """Link to the local diff if this hub has or can fetch the files, or else to hex.pm."""
-    if _is_hosted(call, diff) or (call.hub.mirror is not None and diff.repository == PUBLIC):
+    if _is_hosted(call, diff) or _is_mirrored(call, diff):
         return diff.path
     name = diff.name if diff.repository == PUBLIC else f"{diff.repository}/{diff.name}"
     return f"{HEXPM}/diffs?{urlencode({DIFFS: f'{name}:{diff.old}:{diff.new}'})}"

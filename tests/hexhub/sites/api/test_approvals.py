@@ -11,11 +11,13 @@ import pytest
 
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import objects
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
 from hexhub.domain.publishing import approvals, reviewers
 from hexhub.domain.trusted_publishing import issuers
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.schema import (
     Mail,
     Release,
@@ -395,3 +397,15 @@ async def test_approvers_get_one_email_per_pending_review(hub, mara, olaf, core)
         assert (await mara.post(f"{core.api}/releases/1.0.0/docs", data=docs(text))).status == 201
     with hub.hub.store.view() as view:
         assert [m.username for m in view.scan(Mail) if m.template == "release_staged"] == ["olaf"]
+
+
+@private_and_public
+async def test_discarded_docs_are_recorded_for_erasure(hub, mara, olaf, core):
+    archives = [docs(text) for text in "abc"]
+    for each in archives:
+        await mara.post(f"{core.api}/releases/1.0.0/docs", data=each)
+    assert await hub.hub.store.transact(
+        approvals.delete_expired, hub.hub.now() + 2 * approvals.LIFETIME
+    )
+    with hub.hub.store.view() as view:
+        assert set(objects.superseded_checksums(view)) == set(map(sha256, archives))

@@ -7,6 +7,7 @@ import pytest
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirror.release_checks import open_world
 from tests.hexhub.packages import package
+from tests.hexhub.search.searching import sign_up
 
 
 @pytest.fixture
@@ -106,5 +107,10 @@ async def test_the_diffs_page_is_404_without_a_valid_comparison(hub: TestHub, qu
 @pytest.mark.parametrize("offline", ["true", "false"])
 async def test_diff_links_stay_on_a_hub_that_can_fetch_the_releases(tmp_path, offline):
     async with open_world(tmp_path) as world:
-        mara = await (await world.start("hub", offline=offline)).hub.user("mara")
-        assert (await short(mara, "jason:1.0.0:1.1.0")).startswith("/") == (offline == "false")
+        hub = (await world.start("hub", offline=offline)).hub
+        mara, browser = await sign_up(hub, "mara")
+        url = await short(mara, "jason:1.0.0:1.1.0")
+        assert url.startswith("https://hex.pm")
+        code = (await mara.post("/api/short_url", {"url": url})).value["url"].rpartition("/")[2]
+        target = (await browser.get(f"/l/{code}")).headers["Location"]
+        assert target.startswith("/") == (offline == "false")

@@ -101,3 +101,8 @@ async def test_a_trusted_publisher_is_added_and_removed(hub: TestHub, owner: Bro
     assert response.status == 422
     await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="a/b", branch=" main ")
     assert "refs/heads/main" in (await owner.get(PAGE)).text
+    for name in ("release/*", "main, next", "refs/tags/v1"):
+        sent = await owner.send(
+            PAGE, f"{BASE}/publisher", issuer="github", sources="a/b", branch=name
+        )
+        assert (sent.status, "one branch" in sent.text) == (422, True)
