@@ -112,5 +112,5 @@ async def test_diff_links_stay_on_a_hub_that_can_fetch_the_releases(tmp_path, of
         url = await short(mara, "jason:1.0.0:1.1.0")
         assert url.startswith("https://hex.pm")
         code = (await mara.post("/api/short_url", {"url": url})).value["url"].rpartition("/")[2]
-        target = (await browser.get(f"/l/{code}")).headers["Location"]
+        target = (await browser.get(f"/l/{code}")).location
         assert target.startswith("/") == (offline == "false")
