@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from cluster.configuration import name_of
@@ -13,11 +14,14 @@ from cluster.transport.handshake import format_address
 if TYPE_CHECKING:
     from cluster.node.node import Node
 
+_member = lru_cache(maxsize=64)(Member)
+"""Several tasks list the members every second, and an idle cluster's do not change."""
+
 
 def list_members(node: Node, network: Network, raft: Raft | None) -> tuple[Member, ...]:
     """The members as this node sees them, itself first."""
     newest = _newest_index(raft)
-    own = Member(
+    own = _member(
         name=node.settings.name,
         role=role_of(raft),
         reachable=True,
@@ -42,7 +46,7 @@ def list_members(node: Node, network: Network, raft: Raft | None) -> tuple[Membe
         version, schema = ("", 0) if hello is None else (hello.version, hello.schema)
         lag = max(0, newest - at)
         others.append(
-            Member(
+            _member(
                 name_of(member),
                 role,
                 member in reachable,

@@ -17,13 +17,22 @@ class ClusterLog:
         self._now = clock.monotonic
         self._leader: tuple[str | None, int] = None, 0
         self._reachable: dict[str, bool] = {}
+        self._state: object = None
         self._quorum_at: float | None = None
         self._has_lost_quorum = False
 
     def update(self) -> None:
         """Log what has changed since the last call."""
-        if self._node.raft.alone and not self._reachable:
+        raft = self._node.raft
+        if raft.alone and not self._reachable:
             return
+        # The whole status would add 4% to an idle member's CPU time.
+        has_quorum = raft.quorum and not self._node.removed
+        state = has_quorum, raft.leader, raft.term, raft.configuration, raft.peers.reachable()
+        if has_quorum and state == self._state:
+            self._quorum_at = self._now()
+            return
+        self._state = state
         status, log, now = self._node.status(), structlog.get_logger(), self._now()
         before, (previous, _) = self._reachable, self._leader
         self._reachable = {each.name: each.reachable for each in status.members[1:]}
