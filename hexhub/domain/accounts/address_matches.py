@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from cluster import Transaction, View
 
 R = TypeVar("R", ScimUser, User)
+NEW_MATCHES_MAX = 4
+"""Per call, to bound the transaction."""
 
 
 def find(view: View, record: type[R], index: str, values: Iterable[str]) -> list[R]:
@@ -40,29 +42,40 @@ def account_of(view: View, row: ScimUser) -> User | None:
 
 
 def find_new_match(view: View, user: User) -> ScimUser | None:
-    """An account belongs to one active SCIM user, and a leaver's never passes to a newcomer."""
+    """Return an active SCIM user to match. A leaver's account never passes to a newcomer."""
     rows = find(view, ScimUser, "mailboxes", map(digest, user.verified_addresses))
     free = [row for row in rows if row.is_active and account_of(view, row) is None]
     if not free or user.directory_sources or suspension_state.SCIM in user.suspended_by:
         return None
     owners = [row for row in of_account(view, user.username) if row.is_active]
-    if any(row.matches_login or row.exact_match == user.username for row in owners):
+    if any(row.exact_match == user.username for row in owners):
         return None
-    # A second login, such as an administrative one, can share its owner's mailbox.
-    named = [row for row in free if is_login_of(row, user)]
-    unlinked = [row for row in free if not any(view.find(Identity, "user", row.exact_match or ""))]
-    return min(named or ([] if owners else unlinked), key=lambda row: row.created_at, default=None)
+    # A second login, such as an administrative one, can share its owner's mailbox. Among equals,
+    # each suspends, because the order of provisioning proves nothing.
+    needed = max((row.login_rank + (not _has_address(row, user)) for row in owners), default=0)
+    for row in sorted(free, key=lambda row: -login_rank(row, user)):
+        is_linked = any(view.find(Identity, "user", row.exact_match or ""))
+        if login_rank(row, user) >= max(needed, int(is_linked)):
+            return row
+    return None
 
 
-def is_login_of(row: ScimUser, user: User) -> bool:
-    """Whether a SCIM user's login, without its domain, is an account's name or mailbox."""
+def _has_address(row: ScimUser, user: User) -> bool:
+    return any(digest(each) in row.mailboxes for each in user.verified_addresses)
+
+
+def login_rank(row: ScimUser, user: User) -> int:
+    """Return 2 if a login is an account's address, 1 if it names it without a domain, or else 0."""
+    login = row.user_name.lower()
     names = {each.partition("@")[0] for each in (user.username, *user.verified_addresses)}
-    return row.user_name.lower().partition("@")[0] in names
+    return (login in user.verified_addresses) + (login.partition("@")[0] in names)
 
 
 def record(tx: Transaction, user: User | None) -> None:
     """Call this before and after an address changes, in case an earlier release set it."""
-    if user is not None and (row := find_new_match(tx, user)):
+    for _ in range(NEW_MATCHES_MAX):
+        if user is None or not (row := find_new_match(tx, user)):
+            return
         assign(tx, row.id, user.username, is_exact=False)
 
 
@@ -76,13 +89,24 @@ def record_batch(tx: Transaction, usernames: Sequence[str]) -> int:
 
 
 def assign(tx: Transaction, id: str, username: str, *, is_exact: bool) -> None:
-    """Give an account to a SCIM user, which ends its earlier matches by address."""
-    for other in of_account(tx, username):
-        if other.address_match == username:
-            tx.put(replace(other, address_match=None))
+    """Give an account to a SCIM user, which ends the matches that it outranks.
+
+    An active user whose address has changed may be about to leave, so that match remains.
+    """
     row, user = tx.get(ScimUser, id), tx.get(User, username)
-    if row and is_exact:
-        tx.put(replace(row, exact_match=username))
-    elif row and user:
-        is_named = row.matches_login or is_login_of(row, user)
-        tx.put(replace(row, address_match=username, matches_login=is_named))
+    if row is None or user is None:
+        return
+    is_known = row.address_match == username
+    rank = row.login_rank if is_known else login_rank(row, user)
+    for other in of_account(tx, username):
+        is_outranked = is_exact or (other.login_rank < rank and _has_address(other, user))
+        if other.address_match == username and (is_outranked or not other.is_active):
+            tx.put(replace(other, address_match=None))
+    if is_exact:
+        tx.put(
+            replace(
+                row, exact_match=username, address_match=None if is_known else row.address_match
+            )
+        )
+    else:
+        tx.put(replace(row, address_match=username, login_rank=rank))

@@ -228,9 +228,8 @@ def _inherit_matches(
             if match or account_of(view, issuer, row) or suspended_by_address(view, issuer, row)
             else None
         )
-    is_named = bool(match) and before.matches_login
     return msgspec.structs.replace(
-        row, address_match=match, matches_login=is_named, exact_match=None, reactivated_at=at
+        row, address_match=match, login_rank=before.login_rank, exact_match=None, reactivated_at=at
     )
 
 
@@ -328,8 +327,7 @@ def _change_external_id(
         if target is not None and target.username == account.username:
             tx.delete(account)
             return
-        has_password = users.find(tx, account.username).password_hash is not None
-        if is_newcomer and row.is_active and (has_password or not before.is_active):
+        if is_newcomer and row.is_active:
             for member in list(tx.find(ScimMember, "user", row.id)):
                 tx.delete(member)
         elif target is None and identities.of_user(tx, account.username) is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -129,6 +130,7 @@ def _may_have_access(view: View, issuer: str, row: ScimUser) -> bool:
 def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
     rows, urls = list(view.scan(ScimUser)), providers.urls(view, issuer)
     exact = {each.username for row in rows for each in scim.matches(view, urls, row)}
+    counts = Counter(row.address_match for row in rows if row.is_active)
     owners = {row.address_match: row for row in rows if row.is_active}
     for row in rows:
         holder = scim.holder_of(view, row)
@@ -138,9 +140,11 @@ def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
         owner = owners.get(name)
         if match and match.username != name and (row.is_active or owner is None):
             yield Entry(row.user_name, f"matches {match.username}, but {name} now has its address")
+        elif row.is_active and row.address_match == name and counts[name] > 1:
+            yield Entry(row.user_name, f"{name} also matches another user, and either suspends it")
         elif owner and owner.id != row.id and not match:
             # After a deactivation, the account may be this leaver's, unless the logins rule that out.
-            is_settled = owner.matches_login and not address_matches.is_login_of(row, holder)
+            is_settled = owner.login_rank > address_matches.login_rank(row, holder)
             if row.is_active or not is_settled:
                 yield Entry(row.user_name, f"{name} has its address, but matches {owner.user_name}")
 

@@ -210,3 +210,24 @@ async def test_a_linked_users_mistyped_address_matches_no_other_account(scim):
     assert list(await listed(scim, "address_conflicts")) == ["ann@acme.example"]
     await leave(scim, id, "deactivate")
     assert await works(olaf)
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("logins", [(ADDRESS, "olaf@admin.example"), ("e77", "adm-olaf")])
+async def test_the_order_of_provisioning_does_not_protect_a_leaver(scim, logins, order):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    ids = {each: await scim.add("olaf", each, userName=each) for each in logins[::order]}
+    assert await listed(scim, "address_conflicts")
+    await leave(scim, ids[logins[0]], "delete")
+    assert not await works(olaf)
+
+
+@pytest.mark.parametrize("leaver", [0, 1])
+async def test_a_closer_login_does_not_end_the_match_of_a_renamed_user(scim, leaver):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    first = await scim.add("olaf", "1", userName="e77")
+    await update(scim, first, emails=[{"value": "former@acme.example"}])
+    second = await scim.add("olaf", "2")
+    assert await listed(scim, "address_conflicts")
+    await leave(scim, (first, second)[leaver], "deactivate")
+    assert not await works(olaf)
