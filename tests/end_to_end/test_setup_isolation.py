@@ -46,7 +46,7 @@ def commit_selectors(laptop):
             laptop.world.block(f"{tool}, Laptop, Select the hub in a project: Select") + "\n",
         )
     laptop.write("work/rebar.config", "{deps, [erl_core, erl_open]}.\n" + selector("acme"))
-    pin = laptop.world.block("mix, Laptop, Select the hub in a project: Add").splitlines()[0]
+    pin = laptop.world.block("mix, Laptop, Select the hub in a project: Add").splitlines()[1]
     if pin not in (laptop.home / "work/mix.exs").read_text():
         replace_in(laptop.home / "work/mix.exs", "app: :work,", f"app: :work, {pin}")
 
