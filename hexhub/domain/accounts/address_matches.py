@@ -44,31 +44,30 @@ def account_of(view: View, row: ScimUser) -> User | None:
 def find_new_match(view: View, user: User) -> ScimUser | None:
     """Return an active SCIM user to match. A leaver's account never passes to a newcomer."""
     rows = find(view, ScimUser, "mailboxes", map(digest, user.verified_addresses))
-    free = [row for row in rows if row.is_active and account_of(view, row) is None]
-    if not free or user.directory_sources or suspension_state.SCIM in user.suspended_by:
+    free = [row for row in rows if row.is_active and _is_free(view, row)]
+    if not free or _has_left(user):
         return None
-    owners = [row for row in of_account(view, user.username) if row.is_active]
-    if any(row.exact_match == user.username for row in owners):
-        return None
-    # A second login, such as an administrative one, can share its owner's mailbox. Among equals,
-    # each suspends, because the order of provisioning proves nothing.
-    needed = max((row.login_rank + (not _has_address(row, user)) for row in owners), default=0)
-    for row in sorted(free, key=lambda row: -login_rank(row, user)):
-        is_linked = any(view.find(Identity, "user", row.exact_match or ""))
-        if login_rank(row, user) >= max(needed, int(is_linked)):
-            return row
-    return None
+    for row in of_account(view, user.username):
+        if row.is_active and (row.matches_login or row.exact_match == user.username):
+            return None
+    # Several users can share a mailbox. Without proof of its owner, each of them suspends.
+    named = [row for row in free if is_login_of(row, user)]
+    unlinked = [row for row in free if not any(view.find(Identity, "user", row.exact_match or ""))]
+    return next(iter(named or unlinked), None)
 
 
-def _has_address(row: ScimUser, user: User) -> bool:
-    return any(digest(each) in row.mailboxes for each in user.verified_addresses)
+def _has_left(user: User) -> bool:
+    return bool(user.directory_sources) or suspension_state.SCIM in user.suspended_by
 
 
-def login_rank(row: ScimUser, user: User) -> int:
-    """Return 2 if a login is an account's address, 1 if it names it without a domain, or else 0."""
-    login = row.user_name.lower()
-    names = {each.partition("@")[0] for each in (user.username, *user.verified_addresses)}
-    return (login in user.verified_addresses) + (login.partition("@")[0] in names)
+def _is_free(view: View, row: ScimUser) -> bool:
+    """An account that the directory suspended while this user stayed active was someone else's."""
+    return (account := account_of(view, row)) is None or _has_left(account)
+
+
+def is_login_of(row: ScimUser, user: User) -> bool:
+    """Whether a SCIM user's login is an account's name or verified address."""
+    return row.user_name.lower() in (user.username, *user.verified_addresses)
 
 
 def record(tx: Transaction, user: User | None) -> None:
@@ -89,24 +88,12 @@ def record_batch(tx: Transaction, usernames: Sequence[str]) -> int:
 
 
 def assign(tx: Transaction, id: str, username: str, *, is_exact: bool) -> None:
-    """Give an account to a SCIM user, which ends the matches that it outranks.
-
-    An active user whose address has changed may be about to leave, so that match remains.
-    """
-    row, user = tx.get(ScimUser, id), tx.get(User, username)
-    if row is None or user is None:
-        return
-    is_known = row.address_match == username
-    rank = row.login_rank if is_known else login_rank(row, user)
+    """Give an account to a SCIM user. Only an exact match ends that of another active user."""
     for other in of_account(tx, username):
-        is_outranked = is_exact or (other.login_rank < rank and _has_address(other, user))
-        if other.address_match == username and (is_outranked or not other.is_active):
-            tx.put(replace(other, address_match=None))
-    if is_exact:
-        tx.put(
-            replace(
-                row, exact_match=username, address_match=None if is_known else row.address_match
-            )
-        )
-    else:
-        tx.put(replace(row, address_match=username, login_rank=rank))
+        if other.address_match == username and (is_exact or not other.is_active):
+            tx.put(replace(other, address_match=None, matches_login=False))
+    row, user = tx.get(ScimUser, id), tx.get(User, username)
+    if row and is_exact:
+        tx.put(replace(row, exact_match=username))
+    elif row and user and row.address_match != username:
+        tx.put(replace(row, address_match=username, matches_login=is_login_of(row, user)))

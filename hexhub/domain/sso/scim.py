@@ -175,8 +175,10 @@ def put_user(
         before = _with_current_match(tx, before)
         row = _inherit_matches(tx, issuer, before, row, now)
     tx.put(row)
+    former = None
     if before is not None and before.external_id not in (None, row.external_id):
         _change_external_id(tx, origin, issuer, before, row, now)
+        former = account_of(tx, issuer, before)
     found = _require_accounts(tx, issuer, row)
     _apply_to_address_match(tx, origin, issuer, row, row.is_active, now)
     has_account = found or address_matches.account_of(tx, find_user(tx, row.id))
@@ -188,6 +190,9 @@ def put_user(
             found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     for account in found:
         sync_account(tx, origin, issuer, account, row, now)
+    if former and not found and not (stored := find_user(tx, row.id)).address_match:
+        # If an administrator resumes that account, the directory must still suspend it.
+        tx.put(msgspec.structs.replace(stored, address_match=former.username))
     address_matches.record(tx, holder_of(tx, row))
     return row
 
@@ -229,7 +234,11 @@ def _inherit_matches(
             else None
         )
     return msgspec.structs.replace(
-        row, address_match=match, login_rank=before.login_rank, exact_match=None, reactivated_at=at
+        row,
+        address_match=match,
+        matches_login=bool(match) and before.matches_login,
+        exact_match=None,
+        reactivated_at=at,
     )
 
 

@@ -9,7 +9,7 @@ from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.findings.sso import check_deprovisioning
-from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser
+from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser, User
 from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_group_roles
 from tests.hexhub.browser import Browser
@@ -187,9 +187,9 @@ async def test_the_matches_and_suspensions_of_0_8_are_recorded(scim, has_left):
 
 
 @pytest.mark.parametrize("leaver", ["owner", "second login"])
-async def test_the_owner_of_a_shared_mailbox_takes_the_match(scim, leaver):
+async def test_the_owner_of_a_shared_mailbox_keeps_the_only_match(scim, leaver):
     olaf = await scim.hub.user("olaf", address=ADDRESS)
-    second, owner = await scim.add("olaf", "2", userName="adm-olaf"), await scim.add("olaf", "1")
+    owner, second = await scim.add("olaf", "1"), await scim.add("olaf", "2", userName="adm-olaf")
     await leave(scim, owner if leaver == "owner" else second, "deactivate")
     assert await works(olaf) == (leaver != "owner")
     assert await listed(scim, "address_conflicts") == {}
@@ -213,7 +213,9 @@ async def test_a_linked_users_mistyped_address_matches_no_other_account(scim):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-@pytest.mark.parametrize("logins", [(ADDRESS, "olaf@admin.example"), ("e77", "adm-olaf")])
+@pytest.mark.parametrize(
+    "logins", [(ADDRESS, "olaf@admin.example"), ("e77", "adm-olaf"), ("e77", "olaf@admin.example")]
+)
 async def test_the_order_of_provisioning_does_not_protect_a_leaver(scim, logins, order):
     olaf = await scim.hub.user("olaf", address=ADDRESS)
     ids = {each: await scim.add("olaf", each, userName=each) for each in logins[::order]}
@@ -231,3 +233,13 @@ async def test_a_closer_login_does_not_end_the_match_of_a_renamed_user(scim, lea
     assert await listed(scim, "address_conflicts")
     await leave(scim, (first, second)[leaver], "deactivate")
     assert not await works(olaf)
+
+
+async def test_an_account_that_is_resumed_after_a_new_id_is_suspended_again(scim):
+    id = await scim.add("olaf", "wrong")
+    for change in ({"active": False}, {"active": True}, {"externalId": "1"}):
+        await update(scim, id, **change)
+    await operate(scim.hub, accounts.resume, "olaf")
+    await leave(scim, id, "deactivate")
+    with scim.hub.hub.store.view() as view:
+        assert view.get(User, "olaf").disabled
