@@ -27,7 +27,7 @@ class ClusterLog:
         if raft.alone and not self._reachable:
             return
         # The whole status would add 4% to an idle member's CPU time.
-        has_quorum = raft.quorum and not self._node.removed
+        has_quorum = raft.quorum and not self._has_lost_quorum
         state = has_quorum, raft.leader, raft.term, raft.configuration, raft.peers.reachable()
         if has_quorum and state == self._state:
             self._quorum_at = self._now()

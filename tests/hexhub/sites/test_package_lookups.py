@@ -37,6 +37,7 @@ EXCEPTIONS = {
     "shared/projects/projects_git.py verify": "reads expired releases too, after may_see",
     "shared/content/scoped_search.py _ScopeLoader": "looks up only the names that VisibleLists selects",
     "shared/catalog/cached_lists.py hidden_among": "only removes names from a list",
+    "web/packages/package.py render_page": "reads the index state of the package that it found",
 }
 
 

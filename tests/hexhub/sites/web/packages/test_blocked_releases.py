@@ -78,7 +78,7 @@ async def test_pages_follow_a_cooldown_until_it_ends(hub, member):
     assert f"1.1.0 cannot be installed. A cooldown blocks it until {ends[1]}." in text(page)
     assert f"1.0.0 is the first version to become available, on {ends[0]}." in text(page)
     assert "No version can be installed." in text(page)
-    assert "acme/core 1.1.0 private in cooldown" in text(await browser.get("/packages"))
+    assert "acme/core 1.1.0 in cooldown private" in text(await browser.get("/packages"))
 
     hub.clock.ahead += timedelta(hours=1, minutes=1)
     page = await browser.get(CORE)
