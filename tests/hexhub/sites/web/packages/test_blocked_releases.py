@@ -89,7 +89,7 @@ async def test_pages_follow_a_cooldown_until_it_ends(hub, member):
     assert (snippets(page), "Use 1.0.0 instead." in text(page)) == ({}, True)
     versions = text(await browser.get(f"{CORE}?show=versions"))
     assert f"1.1.0 in cooldown A cooldown blocks it until {ends[1]}." in versions
-    assert "acme/core 1.0.0 private 1.1.0 in cooldown" in text(await browser.get("/packages"))
+    assert "acme/core 1.0.0 1.1.0 in cooldown private" in text(await browser.get("/packages"))
     assert (await user.put("/api/repos/acme/packages/core/owners/mara")).status < 300
     assert "acme/core 1.0.0 1.1.0 in cooldown" in text(await browser.get("/users/mara"))
     assert "core 1.0.0 1.1.0 in cooldown" in text(await browser.get("/orgs/acme"))
