@@ -33,7 +33,7 @@ class Node:
         (self._folder / "hexhub.toml").touch()
         self.address = f"{name}@127.0.0.1:{ports[1]}"
         self.settings = temporary_hub.isolated_settings(self._folder, *ports)
-        self.settings |= {"HEXHUB_NODE_NAME": name, "TMPDIR": str(root), "PYTHONPATH": str(root)}
+        self.settings |= {"HEXHUB_NODE_NAME": name, "PYTHONPATH": str(root)}
         self.hub = TemporaryHub(ports[0], self._folder / "hexhub.log", self.settings)
         self._process: subprocess.Popen[bytes] | None = None
 

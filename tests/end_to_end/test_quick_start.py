@@ -51,7 +51,8 @@ def _machine(folder: Path, directory: Path) -> Machine:
 
 def paste(machine, shell, text):
     """An interactive shell differs from a script in its comments and history expansion."""
-    require(shell.split()[0])
+    if not shell.startswith("bash"):  # which runs the test script itself
+        require(shell.split()[0])
     return machine.run(f"{shell} -i <<'PASTED'\nset -e; {{\n{text}\n}} </dev/null\nPASTED")
 
 

@@ -77,7 +77,8 @@ def test_the_demo_matches_the_readme_and_mix_compiles_its_packages(tmp_path, mac
 def test_a_sample_has_the_metadata_that_mix_builds(tmp_path, machine, name):
     machine.run(f"cp -r {EXAMPLES / name} . && cd {name} && mix hex.build -o ../built.tar")
     ours, built = map(tarball.read, (pack(name).tarball, (tmp_path / "built.tar").read_bytes()))
-    assert ours.metadata | {"files": None} == built.metadata | {"files": None}
+    ignored = dict.fromkeys(["files", "build_env"])  # the latter is the version of Hex
+    assert ours.metadata | ignored == built.metadata | ignored
 
 
 def test_a_wrong_result_fails_the_demo(tmp_path, monkeypatch, capsys):
