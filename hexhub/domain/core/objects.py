@@ -27,8 +27,7 @@ REFERENCING_TABLES: tuple[type[Record], ...] = (
 )
 """The records that refer to objects."""
 SUPERSEDED_MAX = 256
-"""More than the uploads of one release between two runs of garbage collection."""
-"""Older objects are left to garbage collection."""
+"""More than one release's uploads between two garbage collections, which delete older objects."""
 
 
 def is_hosted(table: type[Record]) -> bool:
