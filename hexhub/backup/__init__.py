@@ -1,6 +1,6 @@
 """Backup and restore: a point-in-time, checksummed archive of a hub.
 
-`incremental/` stores backups in a bucket. A backup file is a gzipped tar, read as a stream:
+`incremental/` stores each object once. A backup file is a gzipped tar, read as a stream:
 
     header.json        versions, origin, signing key fingerprint and encrypted keys (Header)
     secret             the root secret, encrypted with the passphrase; not with `--without-secrets`

@@ -17,6 +17,7 @@ from hexhub.storage.ledger import FIRST_EPOCH
 STAMP = "%Y%m%dT%H%M%SZ"
 INCOMPLETE = "-incomplete"
 ARCHIVE_SUFFIX = ".tar.gz"
+MANIFESTS, MANIFEST_SUFFIX = "manifests/", ".json"
 _STEM = re.compile(rf"hexhub-([0-9]{{8}}T[0-9]{{6}}Z)({INCOMPLETE})?")
 
 
@@ -29,6 +30,16 @@ class Entry:
     name: str
     size: int | None = None
     tables_only: bool = False
+
+    @property
+    def is_incremental(self) -> bool:
+        """Whether the name is that of a manifest."""
+        return self.name.endswith(MANIFEST_SUFFIX)
+
+    @property
+    def path(self) -> str:
+        """The file or key, relative to the destination."""
+        return MANIFESTS + self.name if self.is_incremental else self.name
 
     def as_json(self) -> dict[str, object]:
         """The entry as `backup list` prints it."""
@@ -55,13 +66,19 @@ def parse_name(name: str, suffix: str) -> Entry | None:
 
 
 def list_directory(folder: Path) -> list[Entry]:
-    """The scheduled backups in a directory, oldest first."""
-    found = []
-    for path in folder.iterdir() if folder.is_dir() else ():
-        if entry := parse_name(path.name, ARCHIVE_SUFFIX):
+    """The scheduled backups of both types in a directory, oldest first."""
+    names = list_names(folder / MANIFESTS)
+    found = [entry for name in names if (entry := parse_name(name, MANIFEST_SUFFIX))]
+    for name in list_names(folder):
+        if entry := parse_name(name, ARCHIVE_SUFFIX):
             with suppress(FileNotFoundError):  # just pruned
-                found.append(Entry(entry.at, entry.complete, entry.name, path.stat().st_size))
+                found.append(Entry(entry.at, entry.complete, name, (folder / name).stat().st_size))
     return sorted(found)
+
+
+def list_names(folder: Path) -> list[str]:
+    """The names in a directory, which may not exist yet."""
+    return [path.name for path in folder.iterdir()] if folder.is_dir() else []
 
 
 def parse_time(text: str) -> datetime:
@@ -143,7 +160,8 @@ def select(
     ordered = entries[::-1]
     candidates = [each for each in ordered if at is None or each.at <= at]
     for skipped, entry in enumerate(candidates):
-        if entry.complete or include_incomplete:
+        # Incremental backups share their blobs, so no earlier one has what a later one lacks.
+        if entry.complete or entry.is_incremental or include_incomplete:
             return entry, skipped
     if candidates:
         raise NotFound("only incomplete backups were found: add --include-incomplete to use one")

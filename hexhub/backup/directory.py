@@ -1,41 +1,56 @@
-"""Scheduled backups to a directory: one full archive each, with a retention count."""
+"""Scheduled backups to a directory, of either type: ownership, listing and retries."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, nullcontext
+import math
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 
 from cluster import Node
-from cluster.files import rename_durably
-from hexhub.backup import Progress, catalog, ignore_progress, read, write
+from hexhub.backup import Progress, catalog, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.folder import BackupFolder, run_in_thread
+from hexhub.backup.incremental.directory import BackupDirectory
+from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.reserve import Reserve
-from hexhub.backup.restore import FileBackup
-from hexhub.backup.schedule import IncompleteBackup, Schedule
+from hexhub.backup.restore import Backup, FileBackup
+from hexhub.backup.schedule import RETRY_S, IncompleteBackup, Schedule
 from hexhub.domain.operations import backups
-from hexhub.domain.operations.backups import Outcome
-from hexhub.errors import NotFound
+from hexhub.errors import NotFound, StorageFull, Unavailable
+from hexhub.runtime.task_runner import describe
 from hexhub.storage import ownership
 from hexhub.storage.fence import Destination
-from hexhub.storage.marker_files import NO_SPACE
 
 MEMBER = "member-"
 """Each voter that uses the directory has a marker. Paths do not reveal whether it is shared."""
+BACKOFF_FACTOR, BACKOFF_MAX_S = 4, 6 * 3600.0
+FREED_MIN = 1 << 20
+"""With a tenth of the previous room, this much ends a backoff. The node's own files fluctuate."""
+
+
+@dataclass(frozen=True)
+class _Backoff:
+    """A costly failure, and the conditions under which it occurred."""
+
+    error: str
+    at: float
+    delay_s: float
+    room: float
+    keep: int
 
 
 @dataclass(kw_only=True)
 class DirectorySchedule(Schedule):
     folder: Path
-    tables_only: bool
+    tables_only: bool = False
     check_volume: Callable[[], None] | None = None
     """Raises OSError if the directory's volume is not mounted."""
     _cleaning: asyncio.Lock = field(default_factory=asyncio.Lock)
     _is_clean: bool = False
+    _backoff: _Backoff | None = None
 
     @property
     def location(self) -> str:
@@ -99,9 +114,9 @@ class DirectorySchedule(Schedule):
     async def _is_ours(self, source: write.Source) -> bool:
         """Whether this cluster is the last one that used the unmarked directory."""
         rule, headers = self.ownership(source).rule, await BackupFolder(self.folder).read_headers()
-        ours = {rule.cluster, *rule.replaced_clusters()}
+        ours = self._own_clusters(source)
         own = [each for each, h in headers.items() if h and h.cluster in ours]
-        others = {each: h for each, h in headers.items() if each.size and each not in own}
+        others = {each: h for each, h in headers.items() if each.size != 0 and each not in own}
         has_releases = not rule.may_be_replacement()
         if own and has_releases:  # an unreadable file is no evidence of another hub
             others = {each: h for each, h in others.items() if h}
@@ -112,7 +127,7 @@ class DirectorySchedule(Schedule):
         # The others are leftovers if this hub has created a backup since, here or on another member.
         with source.node.store.view() as view:
             names = [each.file for each in backups.outcomes(view).values()]
-        created = [catalog.parse_name(name, ARCHIVE_SUFFIX) for name in names]
+        created = [catalog.parse_name(name.partition(".")[0], "") for name in names]
         superseded = any(each and each.at > max(others).at for each in (*own, *created))
         # A hub without releases may have backed itself up after a disaster.
         return (all_empty or superseded) if has_releases else (all_empty and superseded)
@@ -124,88 +139,70 @@ class DirectorySchedule(Schedule):
         guard.require_usable(await self.read_ownership(source))
         headers = await BackupFolder(self.folder).read_headers()
         own = [each for each, h in headers.items() if h is None or h.cluster == guard.rule.cluster]
-        return self._is_due_after(own, source.now())
+        is_due = self._is_due_after(own, source.now())
+        self._backoff = self._backoff if is_due else None
+        return is_due
 
-    async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
-        path = await self.create_backup(source, progress)
-        return Outcome(
-            at=source.now(), file=path.name, size=(await run_in_thread(path.stat)).st_size
-        )
+    async def _run_scheduled(self, source: write.Source) -> None:
+        """Back off after a failure that wrote data, because each attempt can fill the disk."""
+        last, written = self._backoff, self.written_bytes
+        if last and source.clock.monotonic() < last.at + last.delay_s:
+            has_freed = await self._measure_room(source) > 1.1 * last.room + FREED_MIN
+            if self.keep >= last.keep and not has_freed:
+                raise Unavailable(f"the next backup is postponed after a failure: {last.error}")
+        try:
+            await self._require_room(source)
+            await self.run(source)
+        except IncompleteBackup:
+            raise  # the next one is not due yet
+        except Exception as error:
+            if self.written_bytes > written or isinstance(error, StorageFull):
+                delay_s = last.delay_s * BACKOFF_FACTOR if last else RETRY_S
+                delay_s = min(delay_s, BACKOFF_MAX_S, self.every.total_seconds())
+                room, now = await self._measure_room(source), source.clock.monotonic()
+                self._backoff = _Backoff(describe(error), now, delay_s, room, self.keep)
+            raise
 
-    async def create_backup(
-        self, source: write.Source, progress: Progress = ignore_progress
-    ) -> Path:
-        """Write an archive and apply the retention limit. Raises OSError, NotOwner.
+    async def _require_room(self, source: write.Source) -> None:
+        """Raise StorageFull, and record that failure, if the backup certainly cannot fit."""
 
-        If objects cannot be read, the file is retained and IncompleteBackup is raised.
-        """
-        folder, guard = BackupFolder(self.folder), self.ownership(source)
+    def _reserve(self, source: write.Source) -> Reserve:
+        settings = source.node.settings
+        return Reserve(self.folder, settings.directory, settings.disk_reserve)
+
+    async def _measure_room(self, source: write.Source) -> float:
+        with suppress(OSError):  # the first backup creates the directory
+            return await run_in_thread(self._reserve(source).room)
+        return math.inf
+
+    def _own_clusters(self, source: write.Source) -> set[str]:
+        """This cluster and those that it replaced. Only their backups expire."""
+        rule = self.ownership(source).rule
+        return {rule.cluster, *rule.replaced_clusters()}
+
+    async def _open_for_backup(self, source: write.Source) -> BackupFolder:
+        folder = BackupFolder(self.folder)
         await self._require_mounted()
         await source.require_attached()
         await self._check_ownership(folder, source)
-        await guard.begin_backup(folder)
-        await self._delete_leftovers(source.node)
-        await self._prune(folder, source)  # a lowered limit must free a full disk
-        now = source.now()
-        path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
-        missing: list[bytes] = []
-        pieces = write.stream(
-            source,
-            passphrase=self.passphrase,
-            tables_only=self.tables_only,
-            on_missing=missing.append,
-        )
-        settings = source.node.settings
-        reserve = Reserve(self.folder, settings.directory, settings.disk_reserve)
-        try:
-            await write.to_file(path, _with_progress(pieces, progress), reserve)
-        except OSError as error:
-            if error.errno not in NO_SPACE:
-                raise
-            advice = f"lower HEXHUB_BACKUP_KEEP, or enlarge the volume of {self.folder}"
-            raise OSError(error.errno, f"{error.strerror}: {advice}") from error
-        if not missing:
-            name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
-            await run_in_thread(rename_durably, path, self.folder / name)
-            path, self.last = self.folder / name, now
-        await self._prune(folder, source)
-        if missing:
-            raise IncompleteBackup(path.name, len(missing))
-        return path
-
-    async def _prune(self, folder: BackupFolder, source: write.Source) -> None:
-        """Retain this hub's newest `keep` files, and its newest `keep` complete backups.
-
-        Any of those may hold the only intact copy of an object: before 0.8.0, an archive with a
-        corrupt object was named complete. A file is deleted only if its header names this cluster,
-        or one that it replaced.
-        """
-        guard, headers = self.ownership(source), await folder.read_headers()
-        await guard.require_owner(folder)
-        clusters = {guard.rule.cluster, *guard.rule.replaced_clusters()}
-        ours = {each: h for each, h in headers.items() if h and h.cluster in clusters}
-        entries = catalog.order(ours, guard.rule.cluster)
-        complete = [each for each in entries if each.complete]
-        # `last` is not the newest in log order after a rollback under an older release.
-        last = self.last and self.last.replace(microsecond=0)
-        keep = await self._retention(folder, source)
-        for old in entries[:-keep]:
-            if old not in complete[-keep:] and old.at != last:
-                await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
+        return folder
 
     def find(self, name: str) -> Path:
-        """The backup with this file name. Raises NotFound for every other name."""
+        """The archive with this file name. Raises NotFound for every other name."""
         path = self.folder / name
         if catalog.parse_name(name, ARCHIVE_SUFFIX) is None or not path.is_file():
             raise NotFound("Backup not found on this node.")
         return path
 
     async def verify(self, name: str, progress: Progress) -> read.Summary:
-        backup = await run_in_thread(lambda: FileBackup(self.find(name)))
-        return await backup.verify(progress)
+        entry = catalog.parse_name(name, catalog.MANIFEST_SUFFIX)
+        path = self.folder / entry.path if entry else await run_in_thread(self.find, name)
+        return await (await open_backup(path)).verify(progress)
 
 
-async def _with_progress(pieces: AsyncIterator[bytes], progress: Progress) -> AsyncIterator[bytes]:
-    async for piece in pieces:
-        progress(len(piece))
-        yield piece
+async def open_backup(path: Path) -> Backup:
+    """Open an archive, or the manifest of an incremental backup. Raises NotFound, InvalidBackup."""
+    if catalog.parse_name(path.name, catalog.MANIFEST_SUFFIX) is None:
+        return await run_in_thread(FileBackup, path)
+    backend = BackupDirectory((await run_in_thread(path.resolve)).parent.parent)
+    return IncrementalBackup(backend, await backend.read_manifest(path.name))

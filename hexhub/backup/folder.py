@@ -1,4 +1,4 @@
-"""Reads the archives in a backup directory, and stores its ownership markers."""
+"""Lists the backups in a directory, and stores its ownership markers."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from typing import TypeVar
 from cluster.files import sync_directory_if_possible
 from hexhub.backup import PART, Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
+from hexhub.backup.incremental import manifest
 from hexhub.errors import HubError
 from hexhub.storage import marker_files
 
@@ -46,9 +47,18 @@ class BackupFolder:
         entries = catalog.list_directory(self._path)
         for index, entry in enumerate(entries):
             with suppress(InvalidBackup):
-                header = read.read_header(self._path / entry.name)[0]
+                header = self._read_header(entry)
                 entries[index] = replace(entry, tables_only=header.tables_only)
         return entries
+
+    def _read_header(self, entry: Entry) -> Header:
+        path = self._path / entry.path
+        if not entry.is_incremental:
+            return read.read_header(path)[0]
+        try:
+            return manifest.decode(entry.name, path.read_bytes()).header
+        except OSError as error:
+            raise InvalidBackup(f"{path} cannot be read: {error.strerror}") from None
 
     async def delete_partial(self, cluster: str, node: str) -> None:
         """Delete the partial archives whose header names this node, which must not be writing one."""
@@ -71,13 +81,17 @@ class BackupFolder:
         headers: dict[Entry, Header | None] = {}
         for entry in catalog.list_directory(self._path):
             try:
-                headers[entry] = read.read_header(self._path / entry.name)[0]
+                headers[entry] = self._read_header(entry)
             except InvalidBackup:
-                if (self._path / entry.name).exists():  # otherwise it was just pruned
+                if (self._path / entry.path).exists():  # otherwise it was just pruned
                     headers[entry] = None
         is_contested = len({each.cluster for each in headers.values() if each}) > 1
         for entry, header in headers.items():
-            if header and _lacks_contents(header, entry.size or 0, is_contested=is_contested):
+            if (
+                header
+                and entry.size
+                and _lacks_contents(header, entry.size, is_contested=is_contested)
+            ):
                 with suppress(HubError):
                     headers[entry] = _inspect(
                         self._path / entry.name, header.cluster, header.applied
@@ -87,7 +101,7 @@ class BackupFolder:
     async def is_empty(self) -> bool:
         """Whether the directory holds no backup. Empty files do not count."""
         entries = await run_in_thread(catalog.list_directory, self._path)
-        return not any(entry.size for entry in entries)
+        return not any(entry.size != 0 for entry in entries)
 
     async def list_markers(self) -> list[str]:
         """Return the names of the ownership markers."""

@@ -9,7 +9,7 @@ import tarfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from pathlib import Path
 from typing import IO, TypeVar
@@ -36,7 +36,7 @@ from hexhub.backup import (
     table_check,
 )
 from hexhub.domain.core import settings
-from hexhub.domain.core.objects import hosted_checksums
+from hexhub.domain.core.objects import describe_irreplaceable
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed, signing_key
 from hexhub.schema import empty_node, schema
@@ -63,13 +63,24 @@ class Summary:
     """The absent files of the mirror's cache."""
     unreadable: tuple[str, ...] = ()
     """Those of `missing` that were found while the backup was read."""
+    labels: dict[str, str] = field(default_factory=dict)
+    """The release of each missing object."""
+    omitted_at_creation: int | None = None
+
+    @property
+    def lost_files(self) -> int:
+        """The number of `omitted` files that the backup had when it was created."""
+        before = self.omitted_at_creation
+        return 0 if before is None else max(0, len(self.omitted) - before)
 
     def classify(self, view: View) -> Summary:
-        """Move the unreadable objects that the backup's tables do not host to `omitted`."""
-        hosted = hosted_checksums(view) if self.unreadable else set()
-        cached = {each for each in self.unreadable if bytes.fromhex(each) not in hosted}
+        """Label the missing objects, and move the replaceable unreadable ones to `omitted`."""
+        missing = set(map(bytes.fromhex, self.missing))
+        labels = describe_irreplaceable(view, missing) if missing else {}
+        cached = set(self.unreadable).difference(labels)
         return replace(
             self,
+            labels=labels,
             missing=tuple(each for each in self.missing if each not in cached),
             omitted=tuple(sorted(cached.union(self.omitted))),
             unreadable=tuple(each for each in self.unreadable if each not in cached),

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    suppress,
+)
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import ClassVar
@@ -18,6 +23,8 @@ from hexhub.backup.catalog import Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.read import Summary
 from hexhub.backup.write import Source
+from hexhub.derived import table_scans
+from hexhub.domain.core import objects
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound
@@ -30,17 +37,28 @@ from hexhub.storage.ownership import Status
 
 RETRY_S = 60.0
 ASSIGNMENT_POLL_S = 1.0
+NAMED_MAX = 3
 
 
 class IncompleteBackup(HubError):
     """A backup was written without the objects that could not be read."""
 
-    def __init__(self, name: str, missing: int) -> None:
+    def __init__(self, name: str, missing: int, labels: list[str], omitted: int) -> None:
+        named = ", ".join(labels[:NAMED_MAX]) + (", …" if missing > NAMED_MAX else "")
         super().__init__(
-            f"{name} is missing {missing} of its objects: "
+            f"{name} is missing {missing} of its objects{f' ({named})' if labels else ''}: "
             "run `hexhub storage verify --deep --repair`"
         )
-        self.name = name
+        self.name, self.omitted = name, omitted
+
+
+async def require_complete(source: Source, name: str, missing: set[bytes], omitted: int) -> None:
+    """Raise IncompleteBackup if the backup lacks irreplaceable objects."""
+    if missing:
+        labels = await table_scans.read_in_thread(
+            source.node.store, lambda view: objects.describe_irreplaceable(view, missing)
+        )
+        raise IncompleteBackup(name, len(missing), sorted(labels.values()), omitted)
 
 
 @dataclass(kw_only=True)
@@ -48,6 +66,8 @@ class Schedule(ABC):
     """The backup schedule and its state. `last` is the start of the newest complete backup."""
 
     incremental: ClassVar[bool] = False
+    in_bucket: ClassVar[bool] = False
+    """All voters use the same bucket, but each may have its own directory."""
     check_interval_s: ClassVar[float] = 60.0
     token_pause_s: ClassVar[float] = 1.0
 
@@ -91,6 +111,10 @@ class Schedule(ABC):
     @abstractmethod
     def _open_briefly(self) -> AbstractAsyncContextManager[Destination]:
         """Open the destination for a few requests."""
+
+    async def forecast_space(self, source: Source) -> str | None:
+        """Describe the shortage of space that the backups are approaching, if any."""
+        return None
 
     async def _stored_clusters(self) -> set[str]:
         """The clusters whose backups a claim must take over, besides those in the markers."""
@@ -151,11 +175,7 @@ class Schedule(ABC):
 
         async def check() -> None:
             # A bucket is shared, so one member is enough to notice a copy.
-            if (
-                self.incremental
-                and not self._is_assigned(node)
-                and ownership.status.state == "owned"
-            ):
+            if self.in_bucket and not self._is_assigned(node) and ownership.status.state == "owned":
                 return
             if not node.replica:
                 async with self._open_briefly() as destination:
@@ -184,19 +204,25 @@ class Schedule(ABC):
             self.written_bytes += size
             progress(size)
 
+        async with self._attempt(source):
+            outcome = await self._create(source, count, rescan)
+            self.last_failure = None
+            structlog.get_logger().info("backup created", path=f"{self.location}/{outcome.file}")
+            await _record(source, outcome)
+            return outcome
+
+    @asynccontextmanager
+    async def _attempt(self, source: Source) -> AsyncIterator[None]:
+        """Exclude this node's other backups, and record a failure."""
         source.require_member()  # a refusal is not a failed backup
         async with self._turn:
             try:
-                outcome = await self._create(source, count, rescan)
+                yield
             except BackupRunning:
                 raise
             except Exception as error:
                 await self._record_failure(source, error)
                 raise
-            self.last_failure = None
-            structlog.get_logger().info("backup created", path=f"{self.location}/{outcome.file}")
-            await _record(source, outcome)
-            return outcome
 
     def task(self, source: Callable[[], Source]) -> Task:
         """Return the task that creates due backups on one voter, usually the leader."""
@@ -222,7 +248,7 @@ class Schedule(ABC):
                 raise
             if due:
                 with suppress(BackupRunning):
-                    await self.run(source())
+                    await self._run_scheduled(source())
 
         return Task(
             "backup",
@@ -231,8 +257,17 @@ class Schedule(ABC):
             initial_delay_s=0,
             is_assigned=lambda: self._is_assigned(source().node),
             wake=self._resumed,
-            retry_s=RETRY_S if self.incremental else None,
+            retry_s=RETRY_S if self.in_bucket else None,
         )
+
+    async def _run_scheduled(self, source: Source) -> None:
+        await self.run(source)
+
+    def _report_prune_failure(self, error: Exception) -> str:
+        """Return the warning. The backup itself is valid."""
+        self.prune_failures += 1
+        structlog.get_logger().warning("backup pruning failed", error=describe(error))
+        return f"old backups were not pruned: {describe(error)}"
 
     def _is_assigned(self, node: Node) -> bool:
         return assignment.is_assigned(node, self.health.verdict if self.health else Verdict())

@@ -96,12 +96,12 @@ async def stream(
     *,
     passphrase: str | None,
     tables_only: bool = False,
-    on_missing: Callable[[bytes], None] = lambda checksum: None,
+    on_manifest: Callable[[Manifest], None] = lambda manifest: None,
 ) -> AsyncIterator[bytes]:
     """Stream a backup. Without a passphrase, the root secret is omitted.
 
     Raises ClusterError when no snapshot could be taken. The manifest lists the objects without an
-    intact copy, and `on_missing` receives those that make the backup incomplete.
+    intact copy.
     """
     source.require_member()  # before the snapshot, which a suspended node may be unable to take
     writer = _Writer()
@@ -112,7 +112,7 @@ async def stream(
     def collect_references(view: View) -> None:
         if not tables_only:
             wanted.update(objects.referenced_checksums(view))
-            required.update(objects.hosted_checksums(view))
+            required.update(each for _, each in objects.irreplaceable_objects(view))
 
     with ExitStack() as opened:
         await table_scans.read_in_thread(source.node.store, collect_references)
@@ -150,14 +150,13 @@ async def stream(
     is_detached = bool(lost) and (tables_only or await _is_detached(source))
     omitted = set() if is_detached else set(lost) - required
     missing = [each for each in lost if each not in omitted]
-    for checksum in missing:
-        on_missing(checksum)
     log_omitted(len(omitted))
     manifest = Manifest(
         members=writer.members,
         missing=tuple(each.hex() for each in missing),
         omitted=tuple(sorted(each.hex() for each in omitted)),
     )
+    on_manifest(manifest)
     yield await writer.small(MANIFEST, msgspec.json.encode(manifest))
     yield await writer.end()
 

@@ -370,6 +370,13 @@ class Config:
         shown="none",
         bare=False,
     )
+    backup_type: Literal["archive", "incremental"] = _setting(
+        v.Choice("archive", "incremental"),
+        "archive",
+        "Type of scheduled backups in a directory",
+        scope="each voter",
+        bare=False,
+    )
     backup_every: timedelta = _setting(
         v.interval,
         v.Interval(hours=24),
@@ -382,7 +389,7 @@ class Config:
     backup_keep: int = _setting(
         v.number(1, 1000),
         7,
-        "Number of scheduled backups to retain (in S3, of daily backups)",
+        "Number of scheduled backups to retain (if incremental, of daily backups)",
         scope="voters",
         unit="files",
         bare=False,

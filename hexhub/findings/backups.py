@@ -30,12 +30,21 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
             "backup content",
             "note",
             "tables only: scheduled archives cannot restore a removed package or a lost bucket",
-            "set HEXHUB_BACKUP_DIR to s3://BUCKET/PREFIX (docs/operations/backup.md)",
+            "set HEXHUB_BACKUP_DIR to s3://BUCKET/PREFIX, or HEXHUB_BACKUP_TYPE=incremental "
+            "(docs/operations/backup.md)",
         )
     latest = status["latest_result"] or {}
     if problem := status["problem"] or latest.get("error"):
         yield Finding(ABOUT, "bad", problem, status.get("command") or RUN)
         return
+    if warning := status.get("space_warning"):
+        yield Finding(
+            "backup space",
+            "note",
+            warning,
+            "set HEXHUB_BACKUP_TYPE=incremental, which stores each object once, or make room: lower "
+            "HEXHUB_BACKUP_KEEP, or use a larger disk (docs/operations/backup.md)",
+        )
     if warning := latest.get("warning"):
         yield Finding(
             "backup retention",

@@ -35,7 +35,14 @@ CAUSES = msgspec.toml.decode(
 )
 SHARED_CAUSES = {
     **dict.fromkeys(
-        ("latest backup", "backup content", "backup retention", "backup destination"), "backups"
+        (
+            "latest backup",
+            "backup content",
+            "backup space",
+            "backup retention",
+            "backup destination",
+        ),
+        "backups",
     ),
     "name clashes": "names",
     "packages": "grants",

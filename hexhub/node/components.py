@@ -13,7 +13,8 @@ import structlog
 
 from cluster import Node, Store
 from hexhub import __version__
-from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.archive_schedule import ArchiveSchedule
+from hexhub.backup.incremental.directory_schedule import IncrementalDirectorySchedule
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.replacement import has_replaced_data
 from hexhub.backup.schedule import Schedule
@@ -315,20 +316,23 @@ def backup_schedule(config: Config, clock: Clock) -> Schedule | None:
     if config.backup_dir is None:
         return None
     passphrase = config.backup_passphrase.reveal() if config.backup_passphrase else None
+    scratch = config.data_dir / "spool-backup"
     if isinstance(config.backup_dir, S3Url):
         return BucketSchedule(
             bucket=backup_bucket_of(config, config.backup_dir),
-            scratch=config.data_dir / "spool-backup",
+            scratch=scratch,
             clock=clock,
             every=config.backup_every,
             keep=config.backup_keep,
             passphrase=passphrase,
         )
-    return DirectorySchedule(
+    build: Callable[..., Schedule] = partial(IncrementalDirectorySchedule, scratch=scratch)
+    if config.backup_type == "archive":
+        build = partial(ArchiveSchedule, tables_only=config.storage_type != "local")
+    return build(
         folder=config.backup_dir,
         check_volume=BackupVolume(config.backup_dir, config.data_dir).require_mounted,
         every=config.backup_every,
         keep=config.backup_keep,
         passphrase=passphrase,
-        tables_only=config.storage_type != "local",
     )

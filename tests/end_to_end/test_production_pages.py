@@ -64,7 +64,7 @@ def test_the_production_page_installs_a_hub_with_backups(hub):
     assert "0 damaged" in drill
     assert "none are scheduled" not in doctor
     assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
-    hub.run("until ls /var/backups/hexhub/hexhub-*Z.tar.gz; do sleep 0.2; done")
+    hub.run("until ls /var/backups/hexhub/manifests/hexhub-*Z.json; do sleep 0.2; done")
     verify = "hexhub backup verify /var/backups/hexhub --passphrase-file /etc/hexhub/passphrase"
     assert "secrets encrypted" in hub.run(verify).stdout
     assert_private_files(hub, "/var/backups/hexhub")

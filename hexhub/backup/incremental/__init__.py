@@ -1,4 +1,4 @@
-"""Incremental backups in an S3 bucket. The keys below the configured prefix are:
+"""Incremental backups in an S3 bucket or a directory. The keys below the destination are:
 
     blobs/abc/abc…                  objects, table chunks and pages, by SHA-256
     blobs/abc/abc….N                generation N of a blob whose earlier keys are in tombstones
@@ -6,6 +6,7 @@
     intents/hexhub-TIME.json        the pages of a manifest that may still arrive (see prune.py)
     manifests/hexhub-TIME.json      one per backup, written after everything that it references
     .hexhub-backup/                 ownership markers
+    blobs/ID.part                   in a directory, a file that is being written
 
 A manifest lists pages. A page lists table chunks and the objects that their rows reference. A
 changed row therefore costs one chunk, one page and the manifest.

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import zlib
 from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from cluster import Damaged as DamagedTables
 from cluster.export import write_snapshot
 from hexhub.backup import TABLES, Header, InvalidBackup, Progress, table_check
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.backend import Backend
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.backup.read import Summary
@@ -24,11 +25,11 @@ from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
 
 
-class BucketBackup:
-    """One backup in a bucket. Damaged tables raise InvalidBackup; damaged objects are reported."""
+class IncrementalBackup:
+    """One backup. Damaged tables raise InvalidBackup; damaged objects are reported."""
 
-    def __init__(self, bucket: BackupBucket, manifest: Manifest) -> None:
-        self._bucket = bucket
+    def __init__(self, backend: Backend, manifest: Manifest) -> None:
+        self._backend = backend
         self._manifest = manifest
         self.header: Header = manifest.header
         self.secret = manifest.secret
@@ -36,7 +37,7 @@ class BucketBackup:
     async def verify(self, progress: Progress) -> Summary:
         """Download and verify every blob, and check the tables as a restore does."""
         with table_check.scratch_directory() as folder:
-            summary = await self._download(folder, self._bucket.verify, progress)
+            summary = await self._download(folder, self._backend.verify, progress)
             return await asyncio.to_thread(_check_tables, folder / TABLES, summary)
 
     async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> Summary:
@@ -44,7 +45,7 @@ class BucketBackup:
         spool = Spool(folder / "downloads")
 
         async def save_object(checksum: bytes) -> int:
-            blob = await self._bucket.open(checksum)
+            blob = await self._backend.open(checksum)
             await spool.copy_verified(blob, checksum, partial(store_object, storage))
             return blob.size
 
@@ -57,7 +58,7 @@ class BucketBackup:
         downloads.mkdir(exist_ok=True)
 
         async def save_chunk(checksum: bytes) -> int:
-            data = await self._bucket.read_table_blob(checksum)
+            data = await self._backend.read_table_blob(checksum)
             return await asyncio.to_thread((downloads / checksum.hex()).write_bytes, data)
 
         summary, chunks = await self._walk(save_chunk, take_object, progress)
@@ -78,7 +79,7 @@ class BucketBackup:
         missing: list[str] = []
         objects, total = ChecksumSet(), 0
         for checksum in self._manifest.pages:
-            page = await self._bucket.read_page(checksum)
+            page = await self._backend.read_page(checksum)
             chunks += split_checksums(page.chunks)
             await time_slices.gather(map(objects.add, split_checksums(page.objects)))
 
@@ -102,7 +103,8 @@ class BucketBackup:
         found = len(objects) - len(missing)
         files = len(self._manifest.pages) + len(chunks) + found
         lost = tuple(sorted(missing))
-        return Summary(self.header, files, found, total, lost, unreadable=lost), chunks
+        summary = Summary(self.header, files, found, total, lost, unreadable=lost)
+        return replace(summary, omitted_at_creation=self._manifest.omitted), chunks
 
 
 def _check_tables(folder: Path, summary: Summary) -> Summary:

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from cluster import ClusterError, using_disk_reserve
-from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.ownership import BackupOwnership, NotOwner
 from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
+from hexhub.storage.fence import Destination
 from hexhub.storage.ownership import Marker
 
 RENEW_S = backups.LEASE.total_seconds() / 4
@@ -24,14 +24,14 @@ class Lease:
 
     def __init__(
         self,
-        bucket: BackupBucket,
+        destination: Destination,
         source: Source,
         ownership: BackupOwnership,
         owner: Marker,
         token: str,
         previous: str | None,
     ) -> None:
-        self._bucket = bucket
+        self._destination = destination
         self._source = source
         self._ownership = ownership
         self.owner = owner
@@ -49,7 +49,7 @@ class Lease:
         clock = self._source.clock
         deadline = clock.monotonic() + 2 * RENEW_S
         await self.renew()
-        if await self._ownership.require_owner(self._bucket) != self.owner:
+        if await self._ownership.require_owner(self._destination) != self.owner:
             raise NotOwner("the backup destination was claimed or emptied during the backup")
         try:
             if clock.monotonic() >= deadline:
@@ -57,20 +57,20 @@ class Lease:
             async with asyncio.timeout(deadline - clock.monotonic()):
                 yield
         except TimeoutError:
-            raise Unavailable("the backup bucket did not respond in time") from None
+            raise Unavailable("the backup destination did not respond in time") from None
 
 
 @asynccontextmanager
 async def hold(
-    bucket: BackupBucket, source: Source, ownership: BackupOwnership
+    destination: Destination, source: Source, ownership: BackupOwnership
 ) -> AsyncIterator[Lease]:
     """Hold the lease for the duration of the block. Raises NotOwner, BackupRunning."""
-    owner = await ownership.begin_backup(bucket)
+    owner = await ownership.begin_backup(destination)
     store, token = source.node.store, secrets.token_hex()
     previous = await store.transact(
         backups.acquire_lease, token, owner.cluster, source.node.settings.name, source.now()
     )
-    lease = Lease(bucket, source, ownership, owner, token, previous)
+    lease = Lease(destination, source, ownership, owner, token, previous)
 
     async def keep_alive() -> None:
         while True:

@@ -11,9 +11,10 @@ from __future__ import annotations
 import asyncio
 import itertools
 import secrets
+from collections.abc import Iterator
 from contextlib import aclosing
 
-from hexhub.backup.incremental.bucket import BackupBucket, BlobKey
+from hexhub.backup.incremental.backend import Backend, BlobKey
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.runtime.task_runner import for_each
@@ -21,7 +22,7 @@ from hexhub.storage import Spooled
 
 
 class Inventory:
-    """The blobs in the bucket. `checksum in inventory` means that a backup may reference it."""
+    """The blobs in the backend. `checksum in inventory` means that a backup may reference it."""
 
     def __init__(self) -> None:
         self._reusable = ChecksumSet()
@@ -31,20 +32,28 @@ class Inventory:
     def __contains__(self, checksum: bytes) -> bool:
         return checksum in self._reusable
 
-    async def load(self, bucket: BackupBucket) -> None:
-        """List the bucket. Call this once, while holding the lease."""
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self._reusable)
+
+    def mark_corrupt(self, checksum: bytes) -> None:
+        """Make a backup that needs this blob replace it. Pruning still finds it."""
+        self._reusable.discard(checksum)
+        self._other_keys.add(self._safe_key(checksum))
+
+    async def load(self, backend: Backend) -> None:
+        """List the backend. Call this once, while holding the lease."""
         # Tombstones come first: one that is already removed has no deletion outstanding.
-        self._condemned = await bucket.read_tombstones()
-        async with aclosing(bucket.blob_keys()) as keys:
+        self._condemned = await backend.read_tombstones()
+        async with aclosing(backend.blob_keys()) as keys:
             async for key in keys:
                 if key == self._safe_key(key.checksum):
                     self._reusable.add(key.checksum)
                 else:
                     self._other_keys.add(key)
 
-    async def upload(self, bucket: BackupBucket, spooled: Spooled) -> None:
+    async def upload(self, backend: Backend, spooled: Spooled) -> None:
         """Upload a blob under a key that no outstanding deletion names."""
-        await bucket.at_generation(self._safe_key(spooled.checksum).generation).upload(spooled)
+        await backend.at_generation(self._safe_key(spooled.checksum).generation).upload(spooled)
         self._reusable.add(spooled.checksum)
 
     async def unused(self, needed: ChecksumSet) -> list[BlobKey]:
@@ -56,7 +65,7 @@ class Inventory:
 
         return await asyncio.to_thread(find)
 
-    async def delete(self, bucket: BackupBucket, lease: Lease, keys: list[BlobKey]) -> None:
+    async def delete(self, backend: Backend, lease: Lease, keys: list[BlobKey]) -> None:
         """Delete one batch. Its tombstone stays unless every request is known to have finished."""
         tombstone, added = secrets.token_hex(16), set(keys) - self._condemned
         for key in keys:
@@ -66,14 +75,14 @@ class Inventory:
         finished: list[bool] = []
 
         async def delete_key(key: BlobKey) -> None:
-            finished.append(await bucket.at_generation(key.generation).delete_blob(key.checksum))
+            finished.append(await backend.at_generation(key.generation).delete_blob(key.checksum))
             self._other_keys.discard(key)
 
-        await bucket.write_tombstone(tombstone, keys)
+        await backend.write_tombstone(tombstone, keys)
         async with lease.confirmed():
             await for_each(keys, delete_key)
         if all(finished):
-            await bucket.delete_tombstone(tombstone)
+            await backend.delete_tombstone(tombstone)
             self._condemned -= added
 
     def _safe_key(self, checksum: bytes) -> BlobKey:

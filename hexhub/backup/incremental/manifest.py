@@ -10,18 +10,19 @@ import msgspec
 from hexhub.backup import Header, InvalidBackup, read
 
 FORMAT = 1
-SUFFIX = ".json"
 CHECKSUM_SIZE = 32
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """One backup. `secret` is the encrypted root secret; `missing` lists lost hosted objects."""
+    """One backup. `secret` is the encrypted root secret; `missing` makes it incomplete."""
 
     header: Header
     secret: bytes | None
     metadata: bytes
     pages: list[bytes]
     missing: list[bytes]
+    omitted: int | None = None
+    """The number of unreadable cached files. Releases before 0.9.0 did not record it."""
 
 
 class Page(msgspec.Struct, frozen=True, array_like=True):

@@ -6,13 +6,13 @@ intent before it confirms its lease, and pruning treats an intent like the backu
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from datetime import date, datetime, timedelta
 from typing import TypeVar
 
 from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.catalog import Entry
-from hexhub.backup.incremental.bucket import INTENTS, BackupBucket
+from hexhub.backup.incremental.backend import INTENTS, Backend
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
@@ -43,56 +43,64 @@ def select_retained(entries: list[Entry], now: datetime, days: int) -> set[Entry
 
 
 async def prune(
-    bucket: BackupBucket, lease: Lease, stored: Inventory, newest: str, days: int
+    backend: Backend,
+    lease: Lease,
+    stored: Inventory,
+    newest: str | datetime,
+    days: int,
+    clusters: Container[str] | None = None,
 ) -> None:
-    """Prune after the backup `newest`, and remove the deleted blobs from `stored`.
+    """Prune after the backup `newest`, or as of that time, and update `stored`.
 
+    With `clusters`, only their backups expire: an operator may copy another hub's into a directory.
     Deletes nothing unless every manifest, and every page of a retained one, can be read.
     """
     manifests: dict[Entry, Manifest] = {}
 
     async def read_manifest(entry: Entry) -> None:
-        manifests[entry] = await bucket.read_manifest(entry.name)
+        manifests[entry] = await backend.read_manifest(entry.name)
 
-    await for_each(await bucket.entries(), read_manifest)
+    await for_each(await backend.entries(), read_manifest)
     headers = {entry: backup.header for entry, backup in manifests.items()}
     entries = catalog.order(headers, lease.owner.cluster)
-    now = next((each.at for each in entries if each.name == newest), None)
+    times = {each.name: each.at for each in entries}
+    now = times.get(newest) if isinstance(newest, str) else newest
     if now is None:
-        raise InvalidBackup(f"the bucket does not list {newest}, so its listing is unreliable")
-    retained = select_retained(entries, now, days)
-    intents = await bucket.entries(INTENTS)
+        raise InvalidBackup(f"the destination does not list {newest}, so its listing is unreliable")
+    own = [each for each in entries if clusters is None or headers[each].cluster in clusters]
+    retained = select_retained(own, now, days) | set(entries).difference(own)
+    intents = await backend.entries(INTENTS)
     announced = retained.intersection(intents) | {
         each
         for each in set(intents).difference(entries)
-        if each in select_retained(sorted([*entries, each]), now, days)
+        if each in select_retained(sorted([*own, each]), now, days)
     }
     pages = {page for each in retained for page in manifests[each].pages}
     manifests.clear()
-    needed = await _mark(bucket, pages, announced)
+    needed = await _mark(backend, pages, announced)
     # Manifests go first, so that an interruption never leaves one without its blobs.
     for delete, expired in (
-        (bucket.delete_manifest, [each.name for each in entries if each not in retained]),
-        (bucket.delete_intent, [each.name for each in intents if each not in announced]),
+        (backend.delete_manifest, [each.name for each in entries if each not in retained]),
+        (backend.delete_intent, [each.name for each in intents if each not in announced]),
     ):
         for names in _batches(expired):
             async with lease.confirmed():
                 await for_each(names, delete)
     for keys in _batches(await stored.unused(needed)):
-        await stored.delete(bucket, lease, keys)
+        await stored.delete(backend, lease, keys)
 
 
-async def _mark(bucket: BackupBucket, pages: set[bytes], announced: set[Entry]) -> ChecksumSet:
+async def _mark(backend: Backend, pages: set[bytes], announced: set[Entry]) -> ChecksumSet:
     """The blobs of the retained backups, which have these pages, and of the announced ones."""
     announced_pages: set[bytes] = set()
     needed = ChecksumSet()
 
     async def mark_intent(entry: Entry) -> None:
-        announced_pages.update(await bucket.read_intent(entry.name))
+        announced_pages.update(await backend.read_intent(entry.name))
 
     async def mark_page(checksum: bytes) -> None:
         try:
-            page = await bucket.read_page(checksum)
+            page = await backend.read_page(checksum)
         except InvalidBackup:
             if checksum in pages:
                 raise

@@ -10,23 +10,20 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import ClassVar
 
-import structlog
-
 from cluster import ClusterError
 from hexhub.backup import Progress, assignment
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.bucket import BackupBucket, connect
-from hexhub.backup.incremental.download import BucketBackup
+from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary
-from hexhub.backup.schedule import IncompleteBackup, Schedule
+from hexhub.backup.schedule import Schedule, require_complete
 from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.runtime.task_runner import describe
 from hexhub.storage import ownership
 from hexhub.storage.s3 import Bucket
 
@@ -53,6 +50,7 @@ class BucketSchedule(Schedule):
     """`scratch` is a local directory for the data that awaits its upload."""
 
     incremental: ClassVar[bool] = True
+    in_bucket: ClassVar[bool] = True
     check_interval_s: ClassVar[float] = 5.0
     token_pause_s: ClassVar[float] = 5.0
 
@@ -91,7 +89,9 @@ class BucketSchedule(Schedule):
 
     async def verify(self, name: str, progress: Progress) -> Summary:
         async with connect(self.bucket, self.clock) as bucket:
-            return await BucketBackup(bucket, await bucket.read_manifest(name)).verify(progress)
+            return await IncrementalBackup(bucket, await bucket.read_manifest(name)).verify(
+                progress
+            )
 
     async def _is_due(self, source: Source) -> bool:
         if not self._is_due_after(self._known, source.now()):
@@ -121,10 +121,11 @@ class BucketSchedule(Schedule):
                 voters = assignment.voters_with_settings(source.node)  # all use the same bucket
                 keep = max(self.keep, source.longest_retention(voters))
                 await self._prune(bucket, lease, cache, name, source.now(), keep)
-        if backup.missing:
-            raise IncompleteBackup(name, len(backup.missing))
-        size = self.written_bytes - before
-        return Outcome(at=source.now(), file=name, size=size, warning=cache.prune_error)
+        size, omitted = self.written_bytes - before, backup.omitted or 0
+        await require_complete(source, name, set(backup.missing), omitted)
+        return Outcome(
+            at=source.now(), file=name, size=size, warning=cache.prune_error, omitted=omitted
+        )
 
     async def _load_cache(
         self, bucket: BackupBucket, lease: exclusion.Lease, source: Source, rescan: bool
@@ -160,9 +161,7 @@ class BucketSchedule(Schedule):
         try:
             await prune.prune(bucket, lease, cache.uploader.stored, name, keep)
         except (HubError, ClusterError) as error:
-            self.prune_failures += 1
             cache.prune_at = now + PRUNE_RETRY
-            cache.prune_error = f"old backups were not pruned: {describe(error)}"
-            structlog.get_logger().warning("backup pruning failed", error=describe(error))
+            cache.prune_error = self._report_prune_failure(error)
         else:
             cache.prune_at = cache.prune_error = None

@@ -1,4 +1,4 @@
-"""Creates an incremental backup: uploads the blobs that the bucket lacks, then the manifest."""
+"""Creates an incremental backup: uploads the blobs that the backend lacks, then the manifest."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ import asyncio
 import hashlib
 import shutil
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from cluster import DiskFull, Node
+from cluster import DiskFull, Node, Record
 from cluster.export import Chunk, Exporter
 from hexhub.backup import Progress, catalog, write
 from hexhub.backup.incremental import manifest
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.backend import Backend
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
@@ -36,14 +36,14 @@ EXPORTS_MAX = 4
 class _SavedChunk:
     checksum: bytes
     objects: bytes
-    is_hosted: bool
+    irreplaceable: bytes
     starts_page: bool
 
 
 class Uploader:
-    """Remembers the bucket's blobs and the exported chunks between runs.
+    """Remembers the backend's blobs and the exported chunks between runs.
 
-    New chunks wait in `folder`, so that a slow bucket does not prolong the export.
+    New chunks wait in `folder`, so that a slow backend does not prolong the export.
     """
 
     def __init__(self, node: Node, folder: Path) -> None:
@@ -59,7 +59,7 @@ class Uploader:
 
     async def upload(
         self,
-        bucket: BackupBucket,
+        backend: Backend,
         lease: Lease,
         source: write.Source,
         passphrase: str | None,
@@ -69,7 +69,7 @@ class Uploader:
         spool = await asyncio.to_thread(Spool, self._folder)
         status = source.node.status()
         missing: list[bytes] = []
-        upload = partial(self.stored.upload, bucket)
+        upload = partial(self.stored.upload, backend)
 
         async def copy(checksum: bytes) -> None:
             if staged := self._staged.get(checksum):
@@ -101,29 +101,34 @@ class Uploader:
             self._staged = {}
             await asyncio.to_thread(shutil.rmtree, self._folder, ignore_errors=True)
         self._complete_pages = set() if missing else set(pages)
-        hosted = await asyncio.to_thread(_find_hosted, export.chunks, missing)
-        write.log_omitted(len(missing) - len(hosted))
+        required = await asyncio.to_thread(_find_irreplaceable, export.chunks, missing)
+        write.log_omitted(len(missing) - len(required))
         backup = manifest.Manifest(
             header=export.description,
             secret=await write.encrypt_root_secret(source, passphrase),
             metadata=export.metadata,
             pages=pages,
-            missing=hosted,
+            missing=required,
+            omitted=len(missing) - len(required),
         )
-        name = catalog.format_name(backup.header.created_at, manifest.SUFFIX, complete=not hosted)
+        name = catalog.format_name(
+            backup.header.created_at, catalog.MANIFEST_SUFFIX, complete=not required
+        )
         data = manifest.encode(backup)
-        await bucket.write_intent(name, pages)
+        await backend.write_intent(name, pages)
         async with lease.confirmed():
-            await bucket.write_manifest(name, data)
+            await backend.write_manifest(name, data)
         progress(len(data))
         return name, backup
 
     def _save_chunk(self, chunk: Chunk) -> _SavedChunk:
-        records = chunk.records if chunk.table in objects.REFERENCING_TABLES else ()
+        records = list(chunk.records) if chunk.table in objects.REFERENCING_TABLES else []
+        referenced = _join_checksums(records)
+        is_hosted = chunk.table is not None and objects.is_hosted(chunk.table)
         return _SavedChunk(
             self._stage(zlib.compress(chunk.data, write.TABLES_LEVEL)),
-            b"".join(checksum for row in records for checksum in objects.checksums_of(row)),
-            is_hosted=chunk.table is not None and objects.is_hosted(chunk.table),
+            referenced,
+            referenced if is_hosted else _join_checksums(filter(objects.is_irreplaceable, records)),
             # Decided by key, so that a new chunk does not shift all later pages.
             starts_page=hashlib.sha256(chunk.start).digest()[0] % CHUNKS_PER_PAGE == 0,
         )
@@ -143,7 +148,7 @@ class Uploader:
         return checksum
 
     def _plan(self, chunks: list[_SavedChunk]) -> tuple[list[bytes], ChecksumSet]:
-        """Stage the pages. Returns their checksums, and all blobs that the bucket lacks."""
+        """Stage the pages. Returns their checksums, and all blobs that the backend lacks."""
         pages, absent = [], ChecksumSet()
         for page in _paginate(chunks):
             checksum = self._stage(msgspec.msgpack.encode(page))
@@ -152,6 +157,10 @@ class Uploader:
                 needed = manifest.split_checksums(checksum + page.chunks + page.objects)
                 absent.update(each for each in needed if each not in self.stored)
         return pages, absent
+
+
+def _join_checksums(rows: Iterable[Record]) -> bytes:
+    return b"".join(checksum for row in rows for checksum in objects.checksums_of(row))
 
 
 def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:
@@ -163,9 +172,9 @@ def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:
         )
 
 
-def _find_hosted(chunks: list[_SavedChunk], checksums: list[bytes]) -> list[bytes]:
+def _find_irreplaceable(chunks: list[_SavedChunk], checksums: list[bytes]) -> list[bytes]:
     """Use the exported rows, because the tables may have changed since."""
     if not checksums:
         return []
-    hosted = b"".join(chunk.objects for chunk in chunks if chunk.is_hosted)
-    return sorted(set(checksums).intersection(manifest.split_checksums(hosted)))
+    required = b"".join(chunk.irreplaceable for chunk in chunks)
+    return sorted(set(checksums).intersection(manifest.split_checksums(required)))

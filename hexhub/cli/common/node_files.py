@@ -132,3 +132,8 @@ def find_inaccessible(node: LocalNode) -> Iterator[tuple[str, str]]:
             if not folder.is_relative_to(config.data_dir):
                 fix += " && hexhub service install"  # the unit lists the writable directories
             yield f"the service's user {account.name} cannot write to {folder}", fix
+    if config.backup_type == "incremental" and isinstance(folder := config.backup_dir, Path):
+        blobs = folder / "blobs"  # root may have copied the backups here
+        if blobs.exists() and not account.can("-w", blobs):
+            fix = f"chown -R {account.name}:{account.gid} {folder}"
+            yield f"the service's user {account.name} cannot write to {blobs}", fix

@@ -63,7 +63,7 @@ at_option = click.option(
 include_incomplete = click.option(
     "--include-incomplete",
     is_flag=True,
-    help="In a directory, also consider files that are missing objects.",
+    help="In a directory, also consider archives that are missing objects.",
 )
 
 
@@ -143,15 +143,15 @@ def create(
         "seconds": round(time.monotonic() - began, 2),
     }
     show(value, as_json, _format_summary(value))
-    _warn_about_omitted(value)
+    _warn_about_omitted(len(checked.summary.omitted))
     _require_complete(value)
 
 
-def _warn_about_omitted(value: dict[str, Any]) -> None:
-    if value["omitted"]:
+def _warn_about_omitted(count: int) -> None:
+    if count:
         click.echo(
             with_hub(
-                f"warning: cached mirror files that this backup lacks: {len(value['omitted'])}. "
+                f"warning: cached mirror files that this backup lacks: {count}. "
                 "On the running hub, `hexhub storage verify --repair` downloads them again"
             ),
             err=True,
@@ -167,11 +167,23 @@ def _require_complete(value: dict[str, Any]) -> None:
 
 def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
     """Fail if objects are missing, unless a named file lists them: scripts expect exit code 0."""
-    _warn_about_omitted(value)
-    if isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
+    _warn_about_omitted(len(value["omitted"]))
+    if _is_incremental(value) and isinstance(location, Path):
+        if lacking := len(value["missing"]) + value["lost_files"]:
+            raise Failed(
+                f"objects that are missing or corrupt in the backup: {lacking}. If this is a copy, "
+                "copy the whole directory again. Otherwise, run `hexhub backup run --rescan` on a "
+                "hub that still has them",
+                ExitCode.PARTIAL,
+            )
+    elif isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
         _require_complete(value)
     elif value["missing"]:
         click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
+
+
+def _is_incremental(value: dict[str, Any]) -> bool:
+    return catalog.parse_name(Path(value["file"]).name, catalog.MANIFEST_SUFFIX) is not None
 
 
 def _within_reserve(options: Options, file: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
@@ -207,11 +219,13 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
         "missing": list(checked.missing),
         "omitted": list(checked.omitted),
         "unreadable": list(checked.unreadable),
+        "labels": checked.labels,
+        "lost_files": checked.lost_files,
     }
 
 
 def _format_summary(value: dict[str, Any]) -> str:
-    state = "incomplete" if value["missing"] else "intact"
+    state = "incomplete" if value["missing"] or value["lost_files"] else "intact"
     content = "tables only (no packages)" if value["tables_only"] else f"{value['objects']} objects"
     secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
     summary = (
@@ -220,7 +234,8 @@ def _format_summary(value: dict[str, Any]) -> str:
         f"{content}, {value['content_bytes']} bytes, {secrets}, "
         f"signed by {value['fingerprint']}"
     )
-    return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
+    lines = (f"missing  {each}  {value['labels'].get(each, '')}" for each in value["missing"])
+    return "\n".join([summary, *map(str.rstrip, lines)])
 
 
 @contextmanager
@@ -276,7 +291,9 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
 
 @backup.command("run")
 @click.option(
-    "--rescan", is_flag=True, help="List the bucket again, upload missing data, and prune."
+    "--rescan",
+    is_flag=True,
+    help="Check an incremental destination again, replace its missing data, and prune.",
 )
 @as_json
 @click.pass_obj
@@ -292,6 +309,7 @@ def run(options: Options, rescan: bool, as_json: bool) -> None:
 def show_run(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `backup run`. Raises Failed if it has a warning."""
     show(value, as_json, f"{value['node']} created {value['name']} in {value['location']}.")
+    _warn_about_omitted(value.get("omitted", 0))
     if value["warning"]:
         raise Failed(value["warning"], ExitCode.PARTIAL)
 
@@ -358,9 +376,9 @@ def verify(
 
     value = execute("verification", check())
     show(value, as_json, _format_summary(value))
-    if value["unreadable"] and isinstance(file, Path):
+    if value["unreadable"] and not _is_incremental(value):
         raise Failed(
-            f"hosted objects in this archive that are corrupt: {len(value['unreadable'])}. "
+            f"irreplaceable objects in this archive that are corrupt: {len(value['unreadable'])}. "
             "`hexhub backup restore` recovers everything else",
             ExitCode.CORRUPT,
         )

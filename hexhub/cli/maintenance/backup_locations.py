@@ -14,10 +14,13 @@ import click
 
 from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
-from hexhub.backup.folder import BackupFolder
-from hexhub.backup.incremental.bucket import MANIFESTS, BackupBucket, BucketUnavailable, connect
-from hexhub.backup.incremental.download import BucketBackup
-from hexhub.backup.restore import Backup, FileBackup
+from hexhub.backup.directory import open_backup
+from hexhub.backup.folder import BackupFolder, run_in_thread
+from hexhub.backup.incremental.backend import BLOBS, INTENTS
+from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
+from hexhub.backup.incremental.directory import BackupDirectory
+from hexhub.backup.incremental.download import IncrementalBackup
+from hexhub.backup.restore import Backup
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options
@@ -57,24 +60,23 @@ class Selection:
         location = self.location
         if isinstance(location, S3Url):
             async with _connect(options, location) as bucket:
-                # Backups share their blobs, so no earlier one has an object that a later one lacks.
-                name = await self._choose(bucket, include_incomplete=True)
-                backup = BucketBackup(bucket, await bucket.read_manifest(name))
-                yield f"{location}/{MANIFESTS}{name}", backup
+                entry = await self._choose(bucket)
+                backup = IncrementalBackup(bucket, await bucket.read_manifest(entry.name))
+                yield f"{location}/{entry.path}", backup
             return
         if location.is_dir():
-            folder = BackupFolder(location)
-            location /= await self._choose(folder, include_incomplete=self.include_incomplete)
+            await _warn_about_absent_manifest(location)
+            location /= (await self._choose(BackupFolder(location))).path
         elif self.at is not None:
             raise Failed("--at requires a directory or an S3 URL instead of a file", ExitCode.USAGE)
-        yield str(location), FileBackup(location)
+        yield str(location), await open_backup(location)
 
-    async def _choose(
-        self, source: BackupBucket | BackupFolder, *, include_incomplete: bool
-    ) -> str:
+    async def _choose(self, source: BackupBucket | BackupFolder) -> catalog.Entry:
         headers, owner = await source.read_headers(), await ownership.read_owner(source)
         entries = catalog.order(headers, owner)
-        entry, skipped = catalog.select(entries, self.at, include_incomplete=include_incomplete)
+        entry, skipped = catalog.select(
+            entries, self.at, include_incomplete=self.include_incomplete
+        )
         if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
             raise Failed(
                 f"{entry.name} is dated in the future, so it may not be the newest backup: "
@@ -94,7 +96,20 @@ class Selection:
                 "file name or with --at",
                 err=True,
             )
-        return entry.name
+        return entry
+
+
+async def _warn_about_absent_manifest(folder: Path) -> None:
+    """An interrupted copy may have only older backups, which would pass for the newest."""
+    backend = BackupDirectory(folder)
+    manifests, intents = await backend.entries(), await backend.entries(INTENTS)
+    has_only_blobs = not manifests and await run_in_thread((folder / BLOBS).is_dir)
+    if has_only_blobs or intents[-1:] > manifests[-1:]:
+        click.echo(
+            f"warning: the newest incremental backup in {folder} has no manifest, so it is "
+            "unfinished or was not copied completely. If this is a copy, copy the directory again",
+            err=True,
+        )
 
 
 async def list_entries(options: Options, location: Path | S3Url) -> list[catalog.Entry]:

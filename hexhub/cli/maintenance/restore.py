@@ -111,7 +111,7 @@ class Restore:
             checked = await backup.verify(step)
         if self.replace and not self.dry_run:  # otherwise, the final summary is early enough
             for checksum in checked.missing:
-                warn(f"missing from the backup: {checksum}")
+                warn(f"missing from the backup: {checked.labels.get(checksum, checksum)}")
         return checked
 
     def _decrypt_root_secret(self, backup: restore.Backup) -> bytes | None:

@@ -46,6 +46,11 @@ def service() -> None:
     help="Schedule daily backups to this directory or S3 URL, with a generated passphrase.",
 )
 @click.option(
+    "--backup-type",
+    type=click.Choice(["archive", "incremental"]),
+    help="Type of the backups in a directory, as in HEXHUB_BACKUP_TYPE.",
+)
+@click.option(
     "--metrics",
     type=click.Choice(["open", "token", "loopback"]),
     help="Access to /metrics, as in HEXHUB_METRICS.",
@@ -64,6 +69,7 @@ def install(
     url: str | None,
     behind_proxy: str | None,
     backup_dir: str | None,
+    backup_type: str | None,
     metrics: str | None,
     cluster: str | None,
     join: bool,
@@ -80,7 +86,8 @@ def install(
     and the member list, to /etc/hexhub/hexhub.env. They wait until the node is a ready member.
     """
     require_root(options, "installing the service")
-    given = {"url": url, "behind_proxy": behind_proxy, "backup_dir": backup_dir, "metrics": metrics}
+    given = {"url": url, "behind_proxy": behind_proxy, "metrics": metrics}
+    given |= {"backup_dir": backup_dir, "backup_type": backup_type}
     settings = {name: text for name, text in given.items() if text}
     program = generated.find_program()
     found, member = systemd.read_service(), None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from itertools import chain
 
 import msgspec
@@ -31,8 +31,15 @@ SUPERSEDED_MAX = 256
 
 
 def is_hosted(table: type[Record]) -> bool:
-    """Whether a table's objects were published here. The mirror can download all others again."""
+    """Whether a table's objects were published here."""
     return table in (Release, StagedRelease, ExpiredRelease)
+
+
+def is_irreplaceable(record: Record) -> bool:
+    """Whether a backup is incomplete without a row's objects, because no upstream has them."""
+    if isinstance(record, CachedFile):
+        return record.removed_at is not None
+    return is_hosted(type(record))
 
 
 def checksums_of(record: Record | None) -> tuple[bytes, ...]:
@@ -101,3 +108,16 @@ def hosted_checksums(view: View) -> set[bytes]:
     """Return the hosted objects. One that the mirror has also cached is among them."""
     tables = filter(is_hosted, REFERENCING_TABLES)
     return {each for table in tables for row in view.scan(table) for each in checksums_of(row)}
+
+
+def irreplaceable_objects(view: View) -> Iterator[tuple[Record, bytes]]:
+    """Yield each irreplaceable row with each of its objects."""
+    for table in REFERENCING_TABLES:
+        for row in filter(is_irreplaceable, view.scan(table)):
+            yield from ((row, checksum) for checksum in checksums_of(row))
+
+
+def describe_irreplaceable(view: View, checksums: Container[bytes]) -> dict[str, str]:
+    """Return the labels of those objects that are irreplaceable, by checksum in hex."""
+    found = irreplaceable_objects(view)
+    return {each.hex(): describe(row, each) for row, each in found if each in checksums}

@@ -1,4 +1,4 @@
-"""The result of the last backup of each node, and the lease on the backup bucket."""
+"""The result of the last backup of each node, and the lease on incremental backups."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LEASE = timedelta(minutes=2)
 
 
 class BackupRunning(StateConflict):
-    """Another member holds the lease on the backup bucket."""
+    """Another member holds the lease on incremental backups."""
 
 
 class _Lease(msgspec.Struct, frozen=True):
@@ -37,7 +37,9 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     size: int = 0
     error: str | None = None
     warning: str | None = None
-    """Why old backups were not pruned."""
+    """A problem of earlier backups, such as why they were not pruned."""
+    omitted: int = 0
+    """The number of unreadable cached files."""
 
 
 def outcomes(view: View) -> dict[str, Outcome]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.errors import NodeRequired
 from hexhub.formats.network.admin_requests import (
     KEY_HEADER,
@@ -60,5 +59,5 @@ def _changes_one_node(call: Call, scope: Scope) -> bool:
     if scope is Scope.STORAGE:
         return layers_of(call.hub.storage).peers is not None
     if scope is Scope.BACKUPS:
-        return call.hub.backups is not None and not isinstance(call.hub.backups, BucketSchedule)
+        return call.hub.backups is not None and not call.hub.backups.in_bucket
     return scope is Scope.NODE

@@ -58,7 +58,8 @@ def test_a_ring_is_upgraded_and_then_converted_to_host_names(ring_page, machines
     first, _, third = machines
     listen, join, prepare = re.findall(r"```sh\n(.*?) *```", ring_page, re.S)
     names = re.findall(r"HEXHUB_NODE_NAME=.*?:5000", ring_page)
-    first.run(f"cd ring\n{PRODUCTION}{private(listen)}hexhub health ready --wait 60")
+    with_archives = PRODUCTION.replace(" --backup-type incremental", "")
+    first.run(f"cd ring\n{with_archives}{private(listen)}hexhub health ready --wait 60")
     client = Client(first, tmp_path)
     for machine, own in zip(machines[1:], names, strict=True):
         copy = "scp -r 10.0.0.1:/etc/hexhub ~/hexhub-settings\n"
@@ -95,6 +96,8 @@ def test_a_new_hub_is_expanded_rebooted_repaired_and_restored(machines, tmp_path
     first.run(PRODUCTION + section("production.md", "## Turn off anonymous access")[0])
     client = Client(first, tmp_path)
     check_reload(first)
+    drill = first.run("hexhub backup run\n" + section("production.md", "## Test a restore")[0])
+    assert re.search("/manifests/.* 0 damaged", drill.stdout, re.S)
 
     for machine in (second, third):
         machine.run(PROGRAM)
@@ -117,8 +120,9 @@ def test_a_new_hub_is_expanded_rebooted_repaired_and_restored(machines, tmp_path
         second.run(PROGRAM + JOIN.replace("10.0.0.1", third.address))
     assert_one_hub(machines, client)
 
-    restore_on_a_new_third_machine(machines)
-    assert_one_hub(machines, client)
+    for is_incremental in (False, True):
+        restore_on_a_new_third_machine(machines, is_incremental)
+        assert_one_hub(machines, client)
 
 
 def check_reload(machine):
@@ -139,10 +143,13 @@ def check_reload(machine):
     machine.run("hexhub service install")
 
 
-def restore_on_a_new_third_machine(machines):
+def restore_on_a_new_third_machine(machines, is_incremental):
     *others, third = machines
     create, restore, start, take_over = archive_blocks()
     fingerprint = third.run("hexhub public-key --fingerprint").stdout
+    if is_incremental:
+        create = "hexhub backup run\ncp -r /var/backups/hexhub /backup/copy\n"
+        restore = restore.replace("hub.tar.gz", "copy")
     third.run(f"{create}cp -r /backup /etc/hexhub .")
     third.replace()
     for machine in others:

@@ -34,3 +34,7 @@ async def restore_backup(path: Path, folder: Path, *, root: bytes | None = None)
     finally:
         await storage.close()
     return root or old
+
+
+async def create_archive(schedule, source):
+    return schedule.folder / (await schedule.run(source)).file

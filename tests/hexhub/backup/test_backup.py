@@ -19,13 +19,13 @@ from hypothesis import HealthCheck, given, settings as hypothesis_settings, stra
 
 from hexhub import config
 from hexhub.backup import InvalidBackup, read, reencryption, restore, secret, write
-from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.cli.maintenance.backup import verify
 from hexhub.domain.operations import backups
 from hexhub.errors import CannotStart, HubError, StateConflict
 from hexhub.node import app, components
 from tests.hexhub import hubs
-from tests.hexhub.backup.archives import PASSPHRASE, backup, restore_backup
+from tests.hexhub.backup.archives import PASSPHRASE, backup, create_archive, restore_backup
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import package
 from tests.support import node
@@ -268,8 +268,8 @@ def test_a_tampered_root_secret_cannot_be_decrypted() -> None:
 async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retained(
     filled: TestHub, tmp_path: Path
 ) -> None:
-    def schedule() -> DirectorySchedule:
-        return DirectorySchedule(
+    def schedule() -> ArchiveSchedule:
+        return ArchiveSchedule(
             folder=tmp_path / "kept",
             every=timedelta(hours=6),
             keep=2,
@@ -280,14 +280,14 @@ async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retaine
     created = []
     for _ in range(4):
         assert await schedule()._is_due(filled.hub.backup_source())
-        created.append(await schedule().create_backup(filled.hub.backup_source()))
+        created.append(await create_archive(schedule(), filled.hub.backup_source()))
         assert not await schedule()._is_due(filled.hub.backup_source())
         filled.clock.ahead += timedelta(hours=6, seconds=1)
     assert sorted((tmp_path / "kept").glob("hexhub-*")) == created[2:]
     for path in created[2:]:
         read.verify(path)
     (tmp_path / "kept/notes.txt").write_text("not ours")
-    await schedule().create_backup(filled.hub.backup_source())
+    await create_archive(schedule(), filled.hub.backup_source())
     assert (tmp_path / "kept/notes.txt").exists()
 
 
@@ -336,10 +336,10 @@ def test_a_header_with_invalid_utf8_is_refused(tmp_path):
 
 async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_one(filled, tmp_path):
     source, every = filled.hub.backup_source(), timedelta(hours=6)
-    schedule = DirectorySchedule(
+    schedule = ArchiveSchedule(
         folder=tmp_path / "backups", every=every, keep=1, passphrase=None, tables_only=False
     )
-    complete = await schedule.create_backup(source)
+    complete = await create_archive(schedule, source)
     last_success = schedule.last.replace(microsecond=0)
     next((filled.folder / "data/storage").glob("??/*")).unlink()
 
@@ -389,11 +389,11 @@ async def test_a_rotation_during_the_snapshot_leaves_a_restorable_backup(
 
 async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp_path):
     (tmp_path / "hexhub-29990101T000000Z.tar.gz").touch()
-    schedule = DirectorySchedule(
+    schedule = ArchiveSchedule(
         folder=tmp_path, every=timedelta(hours=1), keep=1, passphrase=None, tables_only=True
     )
     assert await schedule._is_due(filled.hub.backup_source())
-    assert (await schedule.create_backup(filled.hub.backup_source())).exists()
+    assert (await create_archive(schedule, filled.hub.backup_source())).exists()
     assert not await schedule._is_due(filled.hub.backup_source())
 
 

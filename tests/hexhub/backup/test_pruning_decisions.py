@@ -8,8 +8,9 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 import pytest
 
 from hexhub.backup import InvalidBackup, catalog, directory
+from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.incremental import exclusion, prune
-from hexhub.backup.incremental.bucket import BlobKey
+from hexhub.backup.incremental.backend import BlobKey
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import BackupOwnership, NotOwner
@@ -38,7 +39,7 @@ class Directory:
     def __init__(self, folder, monkeypatch, headers):
         self.source, self.guard = MagicMock(longest_retention=lambda members: 0), AsyncMock()
         self.guard.rule = Mock(cluster="ours", replaced_clusters=set)
-        self.schedule = directory.DirectorySchedule(
+        self.schedule = ArchiveSchedule(
             every=timedelta(1), keep=1, passphrase=None, folder=folder, tables_only=False
         )
         self.schedule.ownership = lambda source: self.guard

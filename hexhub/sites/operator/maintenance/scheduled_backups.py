@@ -24,7 +24,7 @@ routes = Routes(operator_pipeline)
 @Spec(
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
     created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
-    latest_result: object|null, latest_node: str|null, tables_only: bool,
+    latest_result: object|null, latest_node: str|null, tables_only: bool, space_warning: str|null,
     state: str, reason: str, command: str|null}"""
 )
 async def list_backups(call: Call) -> object:
@@ -37,14 +37,16 @@ async def list_backups(call: Call) -> object:
         entries = await schedule.entries()
     except OSError as error:
         raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
+    space_warning = None
     try:
+        space_warning = await schedule.forecast_space(hub.backup_source())
         status = await schedule.read_ownership(hub.backup_source())
         problem, state = describe_problem(status), location_state.present(status, "backups")
     except OSError as error:  # a full or read-only directory can still be listed
         problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
         state = location_state.inaccessible(problem)
     with hub.store.view() as view:
-        if schedule.incremental and not problem:
+        if schedule.in_bucket and not problem:
             try:  # an older leader treats the URL as a directory, and reports success
                 cluster_version.require(view, "0.3.0", "scheduled backups to S3")
             except MemberTooOld as error:
@@ -58,6 +60,7 @@ async def list_backups(call: Call) -> object:
         **state._asdict(),
         "latest_result": outcomes[latest_node] if latest_node else None,
         "latest_node": latest_node,
+        "space_warning": space_warning,
         "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,
     }
 
@@ -65,10 +68,10 @@ async def list_backups(call: Call) -> object:
 @routes.post("/backups", allow=WRITE)
 @Spec(
     returns="""{location: str, node: str, name: str, complete: bool, bytes: int|null,
-    warning: str|null}"""
+    warning: str|null, omitted: int}"""
 )
 async def run_backup(call: Call, *, rescan: bool) -> object:
-    """Create a backup at the configured destination now. `rescan` lists the bucket again."""
+    """Create a backup at the configured destination now. `rescan` checks it again."""
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     node = hub.node.settings.name
     details = {"about": node, "node": node}
@@ -80,13 +83,14 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
     try:
         outcome = await schedule.run(hub.backup_source(), rescan=rescan)
     except IncompleteBackup as error:
-        result |= {"name": error.name, "complete": False, "bytes": None, "warning": str(error)}
+        result |= {"name": error.name, "complete": False, "omitted": error.omitted}
+        result |= {"bytes": None, "warning": str(error)}
     except StorageFull as error:  # the same status as for a full disk
         raise Unavailable(f"backup failed: {error}") from None
     except OSError as error:
         raise Unavailable(f"backup failed: {error.strerror or error}") from None
     else:
-        result |= {"name": outcome.file, "complete": True}
+        result |= {"name": outcome.file, "complete": True, "omitted": outcome.omitted}
         result |= {"bytes": outcome.size, "warning": outcome.warning}
     return result
 

@@ -26,7 +26,7 @@ FORWARDED = "X-HexHub-Forwarded"
 def find_other_holder(call: Call, listed: Collection[str]) -> str | None:
     """Return the member that ran the latest backup, unless this node can list that backup."""
     hub, status = call.hub, call.hub.node.status()
-    if FORWARDED in call.request.headers or (hub.backups and hub.backups.incremental):
+    if FORWARDED in call.request.headers or (hub.backups and hub.backups.in_bucket):
         return None
     with hub.store.view() as view:
         outcomes = backups.outcomes(view)

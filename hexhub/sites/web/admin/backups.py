@@ -7,6 +7,7 @@ import asyncio
 from aiohttp.web import StreamResponse
 
 from hexhub.backup import InvalidBackup
+from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.folder import run_in_thread
 from hexhub.backup.schedule import Schedule, require_schedule
@@ -80,7 +81,7 @@ async def create(call: Call) -> StreamResponse:
     """Create a backup now, in the background."""
     hub, schedule = call.hub, _schedule(call)
     expected = 0
-    if isinstance(schedule, DirectorySchedule):
+    if isinstance(schedule, ArchiveSchedule):
         expected = (await usage.measure_disk(hub))["snapshot"] // COMPRESSION_RATIO
         expected += 0 if schedule.tables_only else (await usage.sums(hub)).size
     id = await hub.jobs.begin(
@@ -137,7 +138,9 @@ def backup_job(hub: Hub, schedule: Schedule) -> Work:
         outcome = await schedule.run(hub.backup_source(), progress.step)
         if outcome.warning:
             progress.step(0, failed=True, note=outcome.warning)
-        return f"Created {outcome.file} ({size(outcome.size)}). Verify it before you rely on it."
+        omitted = f", without {pluralize(outcome.omitted, 'unreadable mirror file')}"
+        content = size(outcome.size) + (omitted if outcome.omitted else "")
+        return f"Created {outcome.file} ({content}). Verify it before you rely on it."
 
     return work
 
@@ -147,9 +150,9 @@ def verification_job(schedule: Schedule, name: str) -> Work:
 
     async def work(progress: Progress) -> str:
         checked = await schedule.verify(name, progress.step)
-        if checked.missing:
+        if missing := len(checked.missing) + (0 if schedule.in_bucket else checked.lost_files):
             raise InvalidBackup(
-                f"The backup is incomplete: {pluralize(len(checked.missing), 'object')} missing."
+                f"The backup is incomplete: {pluralize(missing, 'object')} missing."
             )
         tables_only = checked.header.tables_only
         content = (

@@ -1,0 +1,144 @@
+"""Scheduled archives: one full file each, with a retention count."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Container
+from dataclasses import dataclass, replace
+from functools import partial
+
+from cluster import View
+from cluster.files import rename_durably
+from hexhub.backup import Header, Manifest, Progress, catalog, write
+from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
+from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.folder import BackupFolder, run_in_thread
+from hexhub.backup.reserve import Reserve
+from hexhub.backup.schedule import require_complete
+from hexhub.derived import table_scans
+from hexhub.domain.core.objects import checksums_of
+from hexhub.domain.operations.backups import Outcome
+from hexhub.errors import StorageFull
+from hexhub.formats.text.byte_counts import size as format_size
+from hexhub.schema import CachedFile, Release, SourceFile
+from hexhub.storage.marker_files import NO_SPACE
+
+GROWTH_MARGIN = 1.5
+"""A finding appears once the retained archives could not grow by this factor."""
+
+
+@dataclass(kw_only=True)
+class ArchiveSchedule(DirectorySchedule):
+    async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
+        """If objects cannot be read, the file is retained and IncompleteBackup is raised."""
+        folder = await self._begin(source)
+        now = source.now()
+        path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
+        written: list[Manifest] = []
+        pieces = write.stream(
+            source,
+            passphrase=self.passphrase,
+            tables_only=self.tables_only,
+            on_manifest=written.append,
+        )
+        try:
+            size = await write.to_file(
+                path, _with_progress(pieces, progress), self._reserve(source)
+            )
+        except OSError as error:
+            if error.errno not in NO_SPACE:
+                raise
+            raise OSError(error.errno, f"{error.strerror}: {self._advice}") from error
+        missing, omitted = set(map(bytes.fromhex, written[0].missing)), len(written[0].omitted)
+        if not missing:
+            name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
+            await run_in_thread(rename_durably, path, self.folder / name)
+            path, self.last = self.folder / name, now
+        await self._prune(folder, source)
+        await require_complete(source, path.name, missing, omitted)
+        return Outcome(at=source.now(), file=path.name, size=size, omitted=omitted)
+
+    @property
+    def _advice(self) -> str:
+        switch = "" if self.tables_only else "set HEXHUB_BACKUP_TYPE=incremental, "
+        return f"{switch}lower HEXHUB_BACKUP_KEEP, or enlarge the volume of {self.folder}"
+
+    def _reserve(self, source: write.Source) -> Reserve:
+        return replace(super()._reserve(source), advice=f"To make room, {self._advice}")
+
+    async def _begin(self, source: write.Source) -> BackupFolder:
+        folder = await self._open_for_backup(source)
+        await self.ownership(source).begin_backup(folder)
+        await self._delete_leftovers(source.node)
+        await self._prune(folder, source)  # a lowered limit must free a full disk
+        return folder
+
+    async def _require_room(self, source: write.Source) -> None:
+        if self.tables_only:
+            return
+        measure = partial(_minimum_size, damaged=source.storage.damage)
+        needed = await table_scans.read_in_thread(source.node.store, measure)
+        if needed <= await self._measure_room(source):
+            return
+        async with self._attempt(source):
+            await self._begin(source)
+            if needed > (room := await self._measure_room(source)):
+                raise StorageFull(
+                    f"the archive was skipped: it needs at least {format_size(needed)}, but there "
+                    f"is space for {format_size(int(room))}. To make room, {self._advice}"
+                )
+
+    async def forecast_space(self, source: write.Source) -> str | None:
+        sizes = [each.size or 0 for each in sorted(await self._own_archives(source))]
+        keep = await self._retention(BackupFolder(self.folder), source)
+        # The oldest archive is deleted only after the next one is complete.
+        size_max = (await self._measure_room(source) + sum(sizes)) / (keep + 1)
+        if not sizes or sizes[-1] * GROWTH_MARGIN <= size_max:
+            return None
+        return (
+            f"{self.folder} has space to retain {keep} archives of {format_size(int(size_max))}, "
+            f"and the newest has {format_size(sizes[-1])}. Larger archives stop the backups"
+        )
+
+    async def _own_archives(self, source: write.Source) -> dict[Entry, Header]:
+        headers = await BackupFolder(self.folder).read_headers()
+        clusters = self._own_clusters(source)
+        return {
+            entry: header
+            for entry, header in headers.items()
+            if header and header.cluster in clusters and not entry.is_incremental
+        }
+
+    async def _prune(self, folder: BackupFolder, source: write.Source) -> None:
+        """Retain this hub's newest `keep` files, and its newest `keep` complete backups.
+
+        Any of those may hold the only intact copy of an object: before 0.8.0, an archive with a
+        corrupt object was named complete. A file is deleted only if its header names this cluster,
+        or one that it replaced.
+        """
+        guard, ours = self.ownership(source), await self._own_archives(source)
+        await guard.require_owner(folder)
+        entries = catalog.order(ours, guard.rule.cluster)
+        complete = [each for each in entries if each.complete]
+        # `last` is not the newest in log order after a rollback under an older release.
+        last = self.last and self.last.replace(microsecond=0)
+        keep = await self._retention(folder, source)
+        for old in entries[:-keep]:
+            if old not in complete[-keep:] and old.at != last:
+                await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
+
+
+def _minimum_size(view: View, damaged: Container[bytes]) -> int:
+    """A lower bound for an archive, which stores each intact object once and uncompressed."""
+    sizes = {row.checksum: row.size for row in view.scan(CachedFile)}
+    sizes.update((row.checksum, row.size) for row in view.scan(SourceFile) if not row.evicted)
+    for release in view.scan(Release):
+        sizes.update(
+            zip(checksums_of(release), (release.size, release.docs_size or 0), strict=False)
+        )
+    return sum(size for checksum, size in sizes.items() if checksum not in damaged)
+
+
+async def _with_progress(pieces: AsyncIterator[bytes], progress: Progress) -> AsyncIterator[bytes]:
+    async for piece in pieces:
+        progress(len(piece))
+        yield piece

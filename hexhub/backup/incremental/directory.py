@@ -1,0 +1,173 @@
+"""Stores incremental backups in a directory. Every blob is a copy, never a link to a live object."""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import io
+import os
+import re
+import secrets
+import shutil
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import BinaryIO
+
+from cluster.files import sync_directory_if_possible
+from hexhub.backup import PART, catalog
+from hexhub.backup.folder import run_in_thread
+from hexhub.backup.incremental.backend import BLOBS, Backend, BlobKey
+from hexhub.backup.reserve import Reserve
+from hexhub.errors import NotFound
+from hexhub.storage import Spooled
+from hexhub.storage.damage import Damaged
+from hexhub.storage.disk_errors import is_unreadable
+from hexhub.storage.local import CHUNK
+
+PRUNING_ROOM = 1 << 20
+"""Blobs leave this much free, because deleting one begins with writing a tombstone."""
+_TEMPORARY = re.compile(rf"[0-9a-f]{{32}}\{PART}")
+_GROUP = re.compile(r"[0-9a-f]{3}")
+
+
+class BackupDirectory(Backend):
+    """Every method can raise OSError."""
+
+    def __init__(self, path: Path, reserve: Reserve | None = None) -> None:
+        self._path = path
+        self._blobs = path / BLOBS
+        self._reserve = reserve
+        self._durable_folders = {path}
+        self._writing = 0
+
+    async def blob_keys(self, checksum: bytes | None = None) -> AsyncGenerator[BlobKey]:
+        groups = [checksum.hex()[:3]] if checksum else await self._names_in(BLOBS)
+        for group in filter(_GROUP.fullmatch, groups):
+            for name in await self._names_in(BLOBS + group):
+                key = BlobKey.parse(f"{group}/{name}")
+                if key and checksum in (None, key.checksum):
+                    yield key
+
+    async def open(self, checksum: bytes) -> _FileBlob:
+        # The newest generation is the one that a backup has checked or replaced.
+        stored = await self._at_stored_generation(checksum)
+        path = Path(stored.locate_blob(checksum.hex()))
+        with _reading(path):
+            return _FileBlob(path, (await run_in_thread(path.stat)).st_size, checksum)
+
+    async def verify(self, checksum: bytes) -> int:
+        blob = await self.open(checksum)
+        async for _ in blob.chunks(0, blob.size):
+            pass
+        return blob.size
+
+    async def upload(self, spooled: Spooled) -> None:
+        def copy() -> None:
+            if self._reserve and self._reserve.room() - self._writing < PRUNING_ROOM:
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            data = spooled.data
+            with spooled.path.open("rb") if data is None else io.BytesIO(data) as source:
+                self._write(Path(self.locate_blob(spooled.checksum.hex())), source)
+
+        self._writing += spooled.size
+        try:
+            await run_in_thread(copy)
+        finally:
+            self._writing -= spooled.size
+
+    async def delete_blob(self, checksum: bytes) -> bool:
+        await self._delete_key(self.locate_blob(checksum.hex()))
+        return True
+
+    async def delete_temporary_files(self) -> None:
+        """Delete the files of killed processes. Call this while holding the lease."""
+        for name in filter(_TEMPORARY.fullmatch, await self._names_in(BLOBS)):
+            await self._delete_key(self._key_of(BLOBS + name))
+
+    def _key_of(self, name: str) -> str:
+        return str(self._path / name)
+
+    async def _names_in(self, folder: str) -> list[str]:
+        return await run_in_thread(catalog.list_names, self._path / folder)
+
+    async def _read_key(self, key: str, size_max: int) -> bytes | None:
+        def read(path: Path) -> bytes:
+            return path.read_bytes() if path.stat().st_size <= size_max else b""
+
+        try:
+            return await run_in_thread(read, Path(key))
+        except FileNotFoundError:
+            return None
+
+    async def _write_key(self, key: str, content: bytes) -> None:
+        await run_in_thread(self._write, Path(key), io.BytesIO(content))
+
+    async def _delete_key(self, key: str) -> None:
+        def delete(path: Path) -> None:
+            with suppress(FileNotFoundError):
+                path.unlink()
+                sync_directory_if_possible(path.parent)  # a manifest must not outlast its blobs
+
+        await run_in_thread(delete, Path(key))
+
+    def _write(self, path: Path, source: BinaryIO) -> None:
+        for folder in (self._blobs, path.parent):
+            if folder not in self._durable_folders:
+                folder.mkdir(exist_ok=True, mode=0o700)
+                sync_directory_if_possible(folder.parent)
+                self._durable_folders.add(folder)
+        temporary = self._blobs / f"{secrets.token_hex(16)}{PART}"
+        try:
+            with open(temporary, "xb", opener=partial(os.open, mode=0o600)) as file:
+                shutil.copyfileobj(source, file, CHUNK)
+                file.flush()
+                os.fsync(file.fileno())
+            temporary.replace(path)
+        except OSError:
+            temporary.unlink(missing_ok=True)
+            raise
+        sync_directory_if_possible(path.parent)
+
+
+class _FileBlob:
+    """A blob that is hashed while it is read."""
+
+    path: Path | None = None
+
+    def __init__(self, file: Path, size: int, checksum: bytes) -> None:
+        self._file = file
+        self._checksum = checksum
+        self.size = size
+
+    async def read(self) -> bytes:
+        return b"".join([chunk async for chunk in self.chunks(0, self.size)])
+
+    async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
+        assert (start, end) == (0, self.size), "only a whole blob can be verified"
+        digest = hashlib.sha256()
+
+        def read(offset: int) -> bytes:
+            with _reading(self._file), self._file.open("rb") as file:
+                file.seek(offset)
+                digest.update(chunk := file.read(min(CHUNK, end - offset)))
+            return chunk
+
+        for offset in range(start, end, CHUNK):
+            yield await run_in_thread(read, offset)
+        if digest.digest() != self._checksum:
+            raise Damaged(f"{self._file} does not match its checksum")
+
+
+@contextmanager
+def _reading(path: Path) -> Iterator[None]:
+    """A bad sector costs one object. Wrong permissions are an error, because the file is intact."""
+    try:
+        yield
+    except FileNotFoundError:
+        raise NotFound from None
+    except OSError as error:
+        if is_unreadable(error) and not isinstance(error, PermissionError):
+            raise Damaged(f"{path} cannot be read: {error.strerror}") from None
+        raise

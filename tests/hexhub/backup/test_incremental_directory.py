@@ -1,0 +1,181 @@
+"""Incremental backups in a directory: copies, damage, space, and archives beside them."""
+
+import shutil
+
+import pytest
+
+from hexhub.backup.archive_schedule import ArchiveSchedule
+from hexhub.backup.incremental.directory import PRUNING_ROOM
+from hexhub.backup.ownership import NotOwner
+from hexhub.backup.schedule import IncompleteBackup
+from hexhub.errors import StorageFull
+from tests.hexhub.backup.command_support import printed_json
+from tests.hexhub.backup.local_site import CACHED, local_site
+from tests.hexhub.browser import Browser
+from tests.hexhub.storage.decay import decay
+from tests.hexhub.storage.maintenance import cache_file, path_of
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture
+async def site(tmp_path, monkeypatch):
+    async with local_site(tmp_path, monkeypatch, "incremental") as site:
+        await site.back_up()
+        yield site
+
+
+async def test_each_object_is_copied_once_and_a_copy_of_the_directory_restores(site, tmp_path):
+    first = site.blob(CACHED).stat()
+    assert (await site.back_up(days=1)).size < len(CACHED) / 10
+    assert (first.st_nlink, first.st_mode & 0o777) == (1, 0o600)
+    assert site.blob(CACHED).stat().st_ino == first.st_ino
+
+    copy = shutil.copytree(site.folder, tmp_path / "copy", ignore=shutil.ignore_patterns(".*"))
+    shutil.rmtree(site.folder)
+    output = await site.offline("restore", location=copy)
+    assert (output.code, "warning" in output.err) == (0, False)
+    for body in (site.acorn, CACHED):
+        assert path_of(tmp_path / "new/data/storage", body).read_bytes() == body
+
+
+async def test_a_copy_without_any_one_file_fails_verification(site):
+    for path in [*site.folder.glob("blobs/*/*"), *site.folder.glob("manifests/*")]:
+        content = path.read_bytes()
+        path.unlink()
+        assert (await site.offline("verify")).code in (3, 7, 10), path
+        path.write_bytes(content)
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_a_copy_without_the_newest_manifest_warns(site):
+    (site.folder / "manifests" / (await site.back_up()).file).unlink()
+    assert "was not copied completely" in (await site.offline("verify")).err
+
+
+async def test_an_incomplete_restore_names_the_release(site):
+    site.blob(site.acorn).write_bytes(site.acorn[:100])
+    for command in ("verify", "restore"):
+        output = await site.offline(command)
+        assert (output.code, "hexpm/acorn 1.0.0 tarball" in output.out) == (10, True)
+
+
+async def test_the_daily_check_replaces_corrupt_objects_in_every_backup(site):
+    earlier = (await site.back_up()).file
+    for body in (site.acorn, CACHED):
+        decay(site.blob(body))
+    assert (await site.back_up(days=1)).warning is None
+    assert (await site.offline("verify", location=site.folder / "manifests" / earlier)).code == 0
+
+
+async def test_a_rescan_replaces_corrupt_tables(site):
+    await site.back_up()
+    for path in site.folder.glob("blobs/*/*"):
+        path.write_bytes(b"")
+    site.clock.advance(2)
+    await site.node("backup", "run", "--rescan")
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_an_irreparable_object_is_reported_until_its_backups_expire(site):
+    decay(site.blob(CACHED))
+    await site.evict()
+    assert str(site.blob(CACHED)) in (await site.back_up(days=1)).warning
+    assert (await site.back_up(days=1)).warning is None
+    assert not site.blob(CACHED).exists()
+
+
+async def test_the_next_backup_is_whole_after_an_operator_deleted_all_files(site):
+    for each in site.folder.glob("[!.]*"):
+        shutil.rmtree(each)
+    await site.back_up()
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_only_the_temporary_files_of_backups_are_deleted(site):
+    own, other = (site.folder / "blobs" / name for name in (f"{'a' * 32}.part", "notes.part"))
+    own.touch()
+    other.touch()
+    await site.back_up()
+    assert (own.exists(), other.exists()) == (False, True)
+
+
+async def test_neither_type_prunes_the_other_and_the_newest_is_selected(site):
+    incremental, first = site.schedule, site.names()
+    site.schedule = ArchiveSchedule(
+        folder=site.folder, every=incremental.every, keep=1, passphrase=None
+    )
+    archive = (await site.back_up()).file
+    assert site.names() == [*first, archive]
+    assert archive in (await site.offline("verify")).out
+
+    site.schedule = incremental
+    names = [(await site.back_up(days=1)).file for _ in range(3)]
+    listed = printed_json(await site.node("backup", "list", "--json"))["backups"]
+    assert [each["name"] for each in listed] == [names[2], names[1], archive]
+    assert names[2] in (await site.offline("verify")).out
+
+    await site.node.hub.user("root", password="a good password", admin=True)
+    browser = Browser(site.node.hub)
+    await browser.sign_in("root", "a good password")
+    page = (await browser.get("/admin/backups")).text
+    assert (page.count("/backups/verify"), page.count("/backups/download")) == (3, 1)
+
+
+async def test_another_hubs_backups_are_neither_adopted_nor_pruned(site, tmp_path, monkeypatch):
+    (name,) = site.names()
+    shutil.rmtree(site.folder / ".hexhub-backup")
+    async with local_site(tmp_path, monkeypatch, "incremental", "other") as other:
+        await other.evict()
+        with pytest.raises(NotOwner):
+            await other.back_up()
+        saved = site.folder.rename(tmp_path / "saved")
+        await other.back_up(days=1)
+        shutil.copytree(saved, site.folder, dirs_exist_ok=True)
+        for _ in range(3):
+            await other.back_up(days=1)
+    assert (await site.offline("verify", location=site.folder / "manifests" / name)).code == 0
+
+
+async def test_a_run_that_does_not_fit_returns_its_space_and_a_lower_retention_frees_more(
+    site, monkeypatch
+):
+    await site.evict()
+    await site.back_up(days=1)
+    await cache_file(site.node.hub, CACHED[::-1])
+    before = site.names(), site.used()
+    site.limit_volume(monkeypatch, site.used() + PRUNING_ROOM + len(CACHED) // 2)
+    with pytest.raises(StorageFull, match="lower HEXHUB_BACKUP_KEEP"):
+        await site.back_up(days=30)
+    assert (site.names(), site.used()) == before
+
+    site.schedule.keep = 1
+    await site.back_up()
+    assert (await site.offline("verify")).code == 0
+
+
+@pytest.mark.parametrize("kind", ["archive", "incremental"])
+async def test_a_cached_file_is_omitted_unless_the_upstream_removed_it(tmp_path, monkeypatch, kind):
+    async with local_site(tmp_path, monkeypatch, kind) as site:
+        decay(site.live(CACHED))
+        output = await site.node("backup", "run")
+        assert (output.code, "this backup lacks: 1" in output.err) == (0, True)
+        assert (await site.offline("verify")).code == 0
+
+        await site.mark_removed()
+        with pytest.raises(IncompleteBackup, match="mirror tarballs/"):
+            await site.back_up()
+        assert "mirror tarballs/" in (await site.offline("restore", "--include-incomplete")).out
+
+
+@pytest.mark.parametrize("kind", ["archive", "incremental"])
+async def test_the_last_intact_copy_of_a_removed_release_is_retained(tmp_path, monkeypatch, kind):
+    async with local_site(tmp_path, monkeypatch, kind) as site:
+        await site.back_up()
+        await site.mark_removed()
+        decay(site.live(CACHED))
+        for _ in range(3):
+            site.clock.advance(86400)
+            await site.node("backup", "run")
+        assert (await site.offline("restore")).code == 0
+    assert path_of(tmp_path / "new/data/storage", CACHED).read_bytes() == CACHED
