@@ -1,6 +1,7 @@
 """Watches for backups that are another hub's, expire too early, or do not restore."""
 
 from hexhub.backup import InvalidBackup, catalog, read
+from hexhub.backup.incremental import manifest
 
 KEEP = 2
 
@@ -15,13 +16,14 @@ class BackupHistory:
         self._restore = restore
 
     def names(self, *, incomplete=False):
-        """The complete (or all) backups, oldest first."""
-        names = (path.name for path in self._folder.iterdir())
-        entries = (catalog.parse_name(name, catalog.ARCHIVE_SUFFIX) for name in names)
-        return sorted(each.name for each in entries if each and (each.complete or incomplete))
+        """The relative paths of the complete (or all) backups, oldest first."""
+        entries = catalog.list_directory(self._folder)
+        return sorted(each.path for each in entries if each.complete or incomplete)
 
     def cluster_of(self, name):
         """The ID of the cluster that created a backup, or None if the file has just expired."""
+        if name.endswith(catalog.MANIFEST_SUFFIX):  # none expires within a day
+            return manifest.decode(name, (self._folder / name).read_bytes()).header.cluster
         try:
             return read.read_header(self._folder / name)[0].cluster
         except InvalidBackup:

@@ -82,7 +82,10 @@ def take_over(site, node):
             succeed(voter, *TAKE_OVER)
         # The leader's directory may be current, and then no backup is due.
         time.sleep(1)  # file names have a resolution of one second
-        succeed(node, "backup", "run")
+        if site.is_incremental:  # the leader may hold the lease
+            back_up(site, None, node)
+        else:
+            succeed(node, "backup", "run")
     until(lambda: site.history.created_by(cluster) - earlier, "backups resume", RESUME_S)
     site.backed_up = before
 

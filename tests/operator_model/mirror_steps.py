@@ -80,7 +80,7 @@ class Mirror:
         assert output.code == 0, output
         for entry in set(catalog.list_directory(self._backups)) - self._restored:
             if entry.complete:
-                self._site.check_restores(self._backups / entry.name)
+                self._site.check_restores(self._backups / entry.path)
                 self._restored.add(entry)
 
     def _file(self, name):
@@ -111,7 +111,7 @@ class Mirror:
         succeed(self.node, *TAKE_OVER)
 
     def lose(self):
-        """The replacement backs itself up before the saved archives are copied to it."""
+        """The replacement backs itself up before the saved backups are copied to it."""
         self.node.erase()
         for each in self._storage.iterdir():
             shutil.rmtree(each)
@@ -119,8 +119,8 @@ class Mirror:
         self.node.start()
         until(lambda: try_backup(self.node).code == 0, "the replacement's backup", PATIENCE_S)
         self.node.erase()
-        for archive in offsite.glob("hexhub-*"):
-            shutil.copy(archive, self._backups)
+        markers = shutil.ignore_patterns(".*")
+        shutil.copytree(offsite, self._backups, ignore=markers, dirs_exist_ok=True)
         self.node.command("backup", "restore", str(self._backups))
         self.node.start()
         succeed(self.node, *TAKE_OVER)

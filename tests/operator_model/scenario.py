@@ -53,6 +53,11 @@ WEIGHTS = {
     recovery_steps.recover: 3,
     recovery_steps.restore_after_the_others: 4,
 }
+INCREMENTAL = {
+    disk_steps.corrupt_backup: 5,
+    disk_steps.kill_during_backup: 6,
+    disk_steps.fill_backup_volume: 4,
+}
 DRILLS = {
     drill_steps.drill_untouched: 1,
     drill_steps.drill_carelessly: 1,
@@ -61,7 +66,7 @@ DRILLS = {
 """These use production's backup directory from another machine."""
 
 
-def run(seed, folder, opening=()):
+def run(seed, folder, opening=(), backup_type="archive"):
     """Run a seed, and return the names of its steps. The seed determines the steps, not the timing.
 
     The steps in `opening` run first, on three voters.
@@ -70,7 +75,10 @@ def run(seed, folder, opening=()):
     random, steps = Random(seed), []
     topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     weights = WEIGHTS | DRILLS if topology.shares_backups else WEIGHTS
-    site = topology(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
+    if backup_type == "incremental":
+        weights = weights | INCREMENTAL
+    # S3 doubles the cost of a seed.
+    site = topology(folder, with_bucket=seed % 4 == 0, backup_type=backup_type)
     try:
         site.open()
         for _ in range(2 if opening else random.choice([0, 2, 2])):
@@ -102,11 +110,11 @@ def take_ports(parts, count):
     ports.use_part(parts.get(), count)
 
 
-def run_and_report(seed):
+def run_and_report(seed, backup_type):
     """Return the seed's steps, or None if it failed. A failed seed's directory is retained."""
     folder, started = Path(tempfile.mkdtemp(prefix=f"seed{seed}-")), time.monotonic()
     try:
-        steps = run(seed, folder)
+        steps = run(seed, folder, backup_type=backup_type)
     except Exception:
         print(f"seed {seed} FAILED\n{traceback.format_exc()}", flush=True)
         return None

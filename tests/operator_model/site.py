@@ -95,7 +95,8 @@ class Site:
     member_list = None
     """The CLUSTER_JOIN of every voter, if they have the same one."""
 
-    def __init__(self, folder, *, with_bucket):
+    def __init__(self, folder, *, with_bucket, backup_type="archive"):
+        self.is_incremental = backup_type == "incremental"
         self.folder = folder
         self.passphrase = folder / "passphrase"
         self.passphrase.write_text("correct horse battery\n")
@@ -117,6 +118,7 @@ class Site:
             "CLUSTER_NODES": ",".join(listed),  # the manual requires it behind a load balancer
             "RATE_LIMITS": "false",
             "HEXHUB_BACKUP_DIR": str(folder / "backups"),
+            "HEXHUB_BACKUP_TYPE": backup_type,
             "HEXHUB_BACKUP_KEEP": str(KEEP),
             "HEXHUB_BACKUP_PASSPHRASE_FILE": str(self.passphrase),
         }
@@ -162,9 +164,13 @@ class Site:
         return folder
 
     def check_restores(self, archive):
-        """Assert that a complete archive restores on a new machine, with every hosted object."""
+        """Assert that a complete backup restores on a new machine, with every hosted object."""
         try:
-            copy = shutil.copy(archive, self.folder / "restored.tar.gz")
+            copy = (
+                archive
+                if self.is_incremental
+                else shutil.copy(archive, self.folder / "restored.tar.gz")
+            )
         except FileNotFoundError:  # it has just expired
             return
         result = json.loads(self._restorer.command("backup", "restore", str(copy), "--json"))
@@ -189,7 +195,7 @@ class Site:
     @property
     def backups(self):
         """The directory with the newest backup."""
-        return self.history.newest().parent
+        return self.history.newest().parents[1 if self.is_incremental else 0]
 
     def unused_names(self):
         used = {each.name for each in self.members + self.departed}

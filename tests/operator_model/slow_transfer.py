@@ -1,8 +1,11 @@
 """Runs inside a node: slows the transfer of objects, so that commands overtake replication."""
 
 import asyncio
+from datetime import timedelta
 
 from cluster.transport.streams import FrameWriter
+from hexhub.backup.incremental import exclusion
+from hexhub.domain.operations import backups
 from hexhub.sites.operator.maintenance import storage
 
 BYTES_PER_S = 50_000
@@ -22,3 +25,4 @@ def install():
 
     FrameWriter.write = slow_write
     storage.GRACE_MIN_S = 0  # no object in a test is an hour old
+    backups.LEASE, exclusion.RENEW_S = timedelta(seconds=24), 6  # a killed member retains its lease

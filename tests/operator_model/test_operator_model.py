@@ -6,7 +6,12 @@ import pytest
 
 from tests.operator_model import scenario
 from tests.operator_model.data_steps import clone_cluster, migrate
-from tests.operator_model.disk_steps import corrupt_object, fill_backup_volume
+from tests.operator_model.disk_steps import (
+    corrupt_backup,
+    corrupt_object,
+    fill_backup_volume,
+    kill_during_backup,
+)
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
 from tests.operator_model.mirror_steps import operate_mirror
 from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
@@ -28,8 +33,12 @@ def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
     assert len(scenario.run(seed, tmp_path, OPENINGS[seed])) == scenario.STEPS
 
 
-def test_every_complete_backup_restores_after_disk_faults(tmp_path):
+@pytest.mark.parametrize(
+    ("backup_type", "faults"),
+    [("archive", ()), ("incremental", (corrupt_backup, kill_during_backup))],
+)
+def test_every_complete_backup_restores_after_disk_faults(tmp_path, backup_type, faults):
     if os.geteuid() != 0:
         skip_or_fail("only root can mount a volume to fill")
-    opening = (operate_mirror, corrupt_object, fill_backup_volume)
-    assert len(scenario.run(9, tmp_path, opening)) == scenario.STEPS
+    opening = (operate_mirror, corrupt_object, fill_backup_volume, *faults)
+    assert len(scenario.run(9, tmp_path, opening, backup_type)) == scenario.STEPS

@@ -20,7 +20,7 @@ from cluster.transport.raft_connections import SILENT_SECONDS
 from hexhub import config
 from hexhub.backup import ignore_progress
 from hexhub.backup.incremental.bucket import connect
-from hexhub.backup.incremental.download import BucketBackup
+from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from hexhub.node import components
@@ -57,7 +57,7 @@ def back_up_and_compare(node, folder):
     async def unpack():
         storage = await components.open_storage(settings)
         async with connect(components.backup_bucket_of(settings, settings.backup_dir)) as bucket:
-            backup = BucketBackup(bucket, await bucket.read_manifest(name))
+            backup = IncrementalBackup(bucket, await bucket.read_manifest(name))
             assert (await backup.unpack(folder, storage, ignore_progress)).missing == ()
         await storage.close()
 
