@@ -32,7 +32,7 @@ from bench.support import mock_upstream, nodes, tables
 from bench.support.mock_upstream import FRESHNESS, VERSION, MockUpstream
 from bench.support.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
-from hexhub.mirror.client.upstream import UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
 from tests.end_to_end import balancers
 
 Project = Sequence[str]

@@ -34,7 +34,8 @@ from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
-from hexhub.mirror.client.upstream import PROBED_FILES, Upstream, UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
+from hexhub.mirror.client.upstream import PROBED_FILES, Upstream
 from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.triggers import ReadAhead

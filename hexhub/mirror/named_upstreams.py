@@ -18,7 +18,8 @@ from cluster import Change
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
+from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import repository_check
 from hexhub.mirror.settings_override import SettingsOverride

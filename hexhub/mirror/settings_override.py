@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from cluster import Change
 from hexhub.domain.operations import mirror_settings
 from hexhub.domain.operations.mirror_settings import MIRROR, MirrorSettings
-from hexhub.mirror.client.upstream import UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.schema import Setting
 
 if TYPE_CHECKING:

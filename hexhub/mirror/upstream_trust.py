@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from hexhub.domain.operations import upstreams
 from hexhub.formats.crypto import signing_key
-from hexhub.mirror.client.upstream import UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import NamedUpstream

@@ -22,7 +22,8 @@ from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import upstream_work
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
-from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
+from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride

@@ -13,7 +13,7 @@ from hexhub.errors import (
 from hexhub.formats.network.time_budgets import ARCHIVE_WAIT_S
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import Headers
-from hexhub.mirror.client.upstream import Site
+from hexhub.mirror.client.settings import Site
 from hexhub.schema import CachedFile, FileAdmission, RetainedFlags
 
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]

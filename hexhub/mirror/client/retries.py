@@ -7,16 +7,14 @@ import random
 import socket
 import time
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from aiohttp import ClientConnectorError, ClientResponse, ClientSSLError, ConnectionTimeoutError
 
 from hexhub.clock import Clock
+from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.outbound import http_client
 from hexhub.runtime.task_runner import describe
-
-if TYPE_CHECKING:
-    from hexhub.mirror.client.upstream import UpstreamSettings
 
 T = TypeVar("T")
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
 
 import structlog
 from aiohttp import ClientTimeout
@@ -17,10 +16,8 @@ from aiohttp import ClientTimeout
 from hexhub.errors import Unreachable
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.retries import Congested, Retryable
+from hexhub.mirror.client.settings import Site, UpstreamSettings
 from hexhub.timings import Timings
-
-if TYPE_CHECKING:
-    from hexhub.mirror.client.upstream import Site, UpstreamSettings
 
 STALL_S = 15.0
 """Read timeout within a response."""

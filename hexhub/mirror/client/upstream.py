@@ -18,10 +18,8 @@ from contextlib import (
     nullcontext,
     suppress,
 )
-from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
-from typing import Literal, TypeAlias, TypeVar, get_args
+from typing import TypeVar, get_args
 
 from aiohttp import ClientConnectorError, ClientError, ClientResponse
 from yarl import URL
@@ -44,6 +42,7 @@ from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched, receive
 from hexhub.mirror.client.response_info import HUB_HEADER, RELAY_HEADER, ResponseInfo
 from hexhub.mirror.client.retries import Retryable
+from hexhub.mirror.client.settings import Site, UpstreamSettings
 from hexhub.mirror.client.site_circuit import SiteCircuit
 from hexhub.mirror.client.time_limits import TimeLimits
 from hexhub.outbound import http_client
@@ -52,7 +51,6 @@ from hexhub.storage.spool import Spool
 from hexhub.telemetry import tracing
 
 T = TypeVar("T")
-Site: TypeAlias = Literal["repo", "api", "builds"]
 
 PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "public_key"}
@@ -68,60 +66,6 @@ GONE = frozenset({403, 404, 410})
 KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
 KEY_COMMAND = "hexhub mirror key SHA256:…"
 """The command that fetches and pins the key, given the fingerprint from the upstream's operator."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class UpstreamSettings:
-    """Upstream URLs and request limits. Times are in seconds."""
-
-    urls: dict[Site, str]
-    name: str = PUBLIC
-    """The repository name in its signed files. One `Mirror` holds all state of one upstream."""
-    timeout_s: float = 30.0
-    is_timeout_set: bool = False
-    """Whether an operator chose `timeout_s`. It then also ends an archive that keeps arriving."""
-    wait_s: float = 2.0
-    """Timeout for connecting and for revalidating a cached file."""
-    retry_attempts: int = 3
-    retry_delay_s: float = 1.0
-    connections: int = 32
-    polling: bool = True
-    """Whether the signed lists are polled while the mirror is in use."""
-    read_ahead: int = 0
-    """The bytes per minute for files that no client has requested yet."""
-    wants_tls: bool = False
-    """Whether HEXHUB_UPSTREAM_VERIFY is `tls`."""
-    ca_file: Path | None = None
-    offline: bool = False
-    paused: bool = False
-    """Whether an administrator paused the mirror."""
-    key_unknown: bool = False
-    """Whether no file can be verified, since the upstream's key is not configured."""
-    auth_key: str | None = field(default=None, repr=False)
-    """The Authorization header for the host of the repository."""
-    user_agent: str = "HexHub"
-    allowed: Callable[[str], bool] | None = None
-    """Restricts the IP addresses of the upstream and its redirects."""
-
-    @property
-    def has_hub_url(self) -> bool:
-        """Whether the public upstream has the URL of another hub's merged repository."""
-        return self.name == PUBLIC and self.urls["repo"].endswith("/repo")
-
-    @property
-    def root_url(self) -> str:
-        """The repository's URL or, for an organization, that of the server that hosts it."""
-        url = self.urls["repo"]
-        return url if self.name == PUBLIC else url.removesuffix(f"/repos/{self.name}")
-
-    def credentials(self, site: Site) -> dict[str, str]:
-        """Return a site's authorization headers; empty unless it has the repository's origin."""
-        if (
-            self.auth_key is None
-            or URL(self.urls[site]).origin() != URL(self.urls["repo"]).origin()
-        ):
-            return {}
-        return {"Authorization": self.auth_key}
 
 
 class AccessDenied(NotFound):

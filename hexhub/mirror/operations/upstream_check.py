@@ -13,7 +13,7 @@ import msgspec
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry_chunks
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.upstream import Site
+from hexhub.mirror.client.settings import Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (

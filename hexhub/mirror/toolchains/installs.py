@@ -18,7 +18,7 @@ from cachetools import LRUCache
 from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.upstream import Site
+from hexhub.mirror.client.settings import Site
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.schema import CachedFile
 

@@ -11,7 +11,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
-from hexhub.mirror.client.upstream import Site
+from hexhub.mirror.client.settings import Site
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.toolchains import elixir_docs
 from hexhub.schema import PUBLIC

@@ -12,7 +12,8 @@ from hexhub.health import reports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.mirror.client.upstream import KEY_COMMAND, Site
+from hexhub.mirror.client.settings import Site
+from hexhub.mirror.client.upstream import KEY_COMMAND
 from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages

@@ -10,7 +10,8 @@ from pathlib import Path
 from aiohttp.web import BaseRequest, Server, ServerRunner, StreamResponse, TCPSite
 
 from hexhub.clock import Clock
-from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.client.settings import UpstreamSettings
+from hexhub.mirror.client.upstream import Upstream
 from hexhub.storage.spool import Spool
 
 Handler = Callable[[BaseRequest], Awaitable[StreamResponse]]
