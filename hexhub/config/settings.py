@@ -344,7 +344,7 @@ class Config:
         bare=False,
     )
     scrub_days: int = _setting(
-        v.number(0, 3650),
+        v.duration("0", "3650d", "d"),
         30,
         "Period in which the scrub verifies every object's checksum; 0 checks only that objects exist",
         scope="node",
@@ -352,7 +352,7 @@ class Config:
         bare=False,
     )
     s3_cache_size: int = _setting(
-        v.size(1 << 20, 999_999_999_999),
+        v.size(1 << 20),
         10 << 30,
         "Size of the local cache in STORAGE_PATH for STORAGE_TYPE=hybrid",
         scope="node",
@@ -501,7 +501,7 @@ class Config:
         scope="node",
     )
     replica_expiry: int = _setting(
-        v.duration(365 * 86400),
+        v.duration("0", "365d", "s"),
         86400,
         "How long a read replica may be unreachable before the leader removes it (`15m`, `24h`); "
         "0 disables removal",
@@ -517,7 +517,7 @@ class Config:
         bare=False,
     )
     replica_cache_size: int = _setting(
-        v.size(1 << 20, 999_999_999_999),
+        v.size(1 << 20),
         10 << 30,
         "Size of a read replica's object cache",
         scope="node",
@@ -525,7 +525,7 @@ class Config:
         bare=False,
     )
     replica_max_stale: int = _setting(
-        v.duration(30 * 86400),
+        v.duration("0", "30d", "s"),
         0,
         "How long a read replica may be out of sync before it fails /health/read (`30s`, `5m`); "
         "0 is unlimited",
@@ -534,7 +534,7 @@ class Config:
         bare=False,
     )
     stale_rights: int = _setting(
-        v.duration(30 * 86400),
+        v.duration("0", "30d", "s"),
         3600,
         "How long a node without a leader serves reads with its last known permissions "
         "(`90m`, `1h`); 0 allows only public reads",
@@ -609,7 +609,7 @@ class Config:
         live=True,
     )
     download_history_days: int = _setting(
-        v.number(0, 3650),
+        v.duration("0", "3650d", "d"),
         90,
         "Retention of the download history; 0 turns it off and deletes it",
         scope="cluster",
@@ -707,7 +707,7 @@ class Config:
         live=True,
     )
     oidc_recheck: int = _setting(
-        v.duration(30 * 86400),
+        v.duration("0", "30d", "s"),
         3600,
         "Interval for re-checking each account with the provider (`1h`); 0 disables re-checks",
         scope="cluster",
@@ -733,7 +733,7 @@ class Config:
         live=True,
     )
     oidc_grace: int = _setting(
-        v.duration(365 * 86400),
+        v.duration("0", "365d", "s"),
         3 * 86400,
         "Grace period for signing in again after the provider rejects a re-check, before the "
         "account and its keys are suspended (`3d`); 0 suspends immediately",
@@ -928,7 +928,7 @@ class Config:
         secret=True,
     )
     upstream_timeout: int = _setting(
-        v.number(1, 600_000),
+        v.duration("1ms", "10m", "ms"),
         30_000,
         "Upstream request timeout. Unless it is set, an archive that keeps arriving has 30 minutes",
         scope="node",
@@ -939,7 +939,7 @@ class Config:
         v.number(0, 20), 3, "Retries after a failed request", scope="node", unit="tries", live=True
     )
     upstream_retry_delay: int = _setting(
-        v.number(0, 600_000),
+        v.duration("0", "10m", "ms"),
         1000,
         "Delay before the first retry; doubles with each attempt",
         scope="node",
@@ -973,7 +973,7 @@ class Config:
         live=True,
     )
     upstream_read_ahead: int = _setting(
-        v.size(0, 999_999_999_999),
+        v.size(0),
         32 * 1024 * 1024,
         "Budget per minute and node for new releases and dependencies that no client has "
         "requested yet; 0 disables read-ahead",
@@ -983,7 +983,7 @@ class Config:
         live=True,
     )
     upstream_wait: int = _setting(
-        v.number(0, 60_000),
+        v.duration("0", "60s", "ms"),
         2000,
         "How long to wait for the upstream before a stale copy is served",
         scope="node",
@@ -992,7 +992,7 @@ class Config:
         live=True,
     )
     mirror_quota: int = _setting(
-        v.size(0, 999_999_999_999),
+        v.size(0),
         0,
         "Maximum size of cached tarballs, documentation and builds; the least recently used are "
         "evicted first; 0: no limit",

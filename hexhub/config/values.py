@@ -14,8 +14,9 @@ from urllib.parse import SplitResult, urlsplit
 
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import mail_server, s3_url
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.rate_limits import RateLimits, parse as parse_rate_limits
-from hexhub.formats.configuration.sizes import parse_size
+from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
 from hexhub.formats.text.spelling import suggestion
 
 STARS = "********"
@@ -81,29 +82,31 @@ def number(low: int, high: int) -> Callable[[str], int]:
 
 port = number(1, 65535)
 
-_SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
-
-def size(low: int, high: int) -> Callable[[str], int]:
+def size(low: int, high: int = 1 << 50) -> Callable[[str], int]:
     """Parser for `low` to `high` bytes, with an optional K, M, G or T unit (`10G`, `10 GiB`)."""
 
     def parse(value: str) -> int:
         found = parse_size(value)
         if found is None or not low <= found <= high:
-            raise ValueError(f"must be a size from {low} to {high} bytes, such as 10G")
+            raise ValueError(
+                f"must be a size from {format_size(low)} to {format_size(high)} {describe_size()}"
+            )
         return found
 
     return parse
 
 
-def duration(high: int) -> Callable[[str], int]:
-    """Parser for up to `high` seconds, with an optional s, m, h or d unit (`90m`, `1h`)."""
+def duration(low: str, high: str, unit: str, bare: str | None = None) -> Callable[[str], int]:
+    """Parser for `low` to `high`. It returns `unit`, which is also the default of `bare`."""
+    least, most = (parse_duration(each, unit, bare=unit) or 0 for each in (low, high))
 
     def parse(value: str) -> int:
-        match = re.fullmatch(r"([0-9]{1,9}) ?([smhd]?)", value.lower())
-        found = int(match[1]) * _SECONDS[match[2]] if match else -1
-        if not 0 <= found <= high:
-            raise ValueError(f"must be a duration up to {high // 86400} days, such as 90m or 1h")
+        # Existing configurations may have `5M` for five minutes.
+        found = parse_duration(value.lower(), unit, bare=bare or unit)
+        if found is None or not least <= found <= most:
+            syntax = describe_duration(unit, bare=bare or unit)
+            raise ValueError(f"must be a duration from {low} to {high} {syntax}")
         return found
 
     return parse
@@ -118,12 +121,8 @@ class Interval(timedelta):
 
 
 def interval(value: str) -> Interval:
-    """Parse a period of up to a year, in hours or with an m, h or d unit."""
-    match = re.fullmatch(r"([0-9]{1,12}) ?([mhd]?)", value.lower())
-    seconds = int(match[1]) * _SECONDS[match[2] or "h"] if match else 0
-    if not 0 < seconds <= 8760 * 3600:
-        raise ValueError("must be a whole number from 1 to 8760 (hours), or a duration such as 5m")
-    return Interval(seconds=seconds)
+    """Parse a period of up to a year. A bare number is in hours."""
+    return Interval(minutes=duration("1m", "365d", "m", bare="h")(value))
 
 
 class Choice:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
@@ -12,10 +10,9 @@ from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.key_presets import parse_permission
 from hexhub.formats.repository.download_events import key_identity
-
-UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 
 @click.group("key", cls=CommandGroup)
@@ -66,7 +63,7 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     "organization (administer the organization that owns the key). Repeatable. "
     "[default: api, which cannot fetch private packages]",
 )
-@click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. Units: s, m, h, d, w.")
+@click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. The unit is required.")
 @as_json
 @click.pass_obj
 def key_create(
@@ -114,10 +111,10 @@ def _expand_preset(
 
 
 def _seconds(text: str) -> int:
-    match = re.fullmatch(r"(\d{1,6})([smhdw])", text)
-    if match is None:
-        raise click.BadParameter(f"{text!r} is not a duration such as 90d", param_hint="--expires")
-    return int(match[1]) * UNITS_S[match[2]]
+    if (seconds := parse_duration(text, "s", bare=None)) is None:
+        syntax = describe_duration("s", bare=None)
+        raise click.BadParameter(f"{text!r} is not a duration {syntax}", param_hint="--expires")
+    return seconds
 
 
 @key.command("list")

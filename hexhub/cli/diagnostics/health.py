@@ -13,6 +13,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.units import Duration
 
 TIMEOUT_S = 4.0
 RETRY_S = 0.2
@@ -70,10 +71,9 @@ def wait_for_health(options: Options, path: str, seconds: float) -> tuple[int, b
 @click.argument("part", type=click.Choice(sorted(PATHS)), default="all")
 @click.option(
     "--wait",
-    type=click.IntRange(min=0),
+    type=Duration("s", least=0),
     default=0,
-    metavar="SECONDS",
-    help="Retry for this long, as after a start.",
+    help="Retry for this long, as after a start: seconds, or a duration such as 2m.",
 )
 @as_json
 @click.pass_obj

@@ -11,6 +11,7 @@ from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS
 from hexhub.cli.framework.examples import examples_for
 from hexhub.cli.framework.groups import ALIASES, help_paragraphs
 from hexhub.cli.framework.targets import LOCAL_ONLY
+from hexhub.cli.framework.units import Duration, Size
 
 INTRODUCTION = """\
 # CLI reference
@@ -109,6 +110,8 @@ def _usage(command: click.Command, described: set[Row]) -> Iterator[str]:
 def _placeholder(parameter: click.Parameter) -> str:
     if parameter.metavar:
         return parameter.metavar
+    if isinstance(parameter.type, Size | Duration):
+        return parameter.type.name.upper()
     if isinstance(parameter.type, click.Choice):
         return "{" + ",".join(parameter.type.choices) + "}"
     return parameter.opts[0].lstrip("-").replace("-", "_").upper()

@@ -17,6 +17,7 @@ from hexhub.cli.diagnostics.cluster_state import read_any_state, read_state
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.units import Duration
 from hexhub.cli.maintenance.cluster_waiting import (
     print_lost,
     request_change,
@@ -49,9 +50,8 @@ def cluster() -> None:
 @click.option("--wait", is_flag=True, help="Wait until it is safe to stop or remove a voter.")
 @click.option(
     "--timeout",
-    type=click.IntRange(min=0),
-    metavar="SECONDS",
-    help=f"How long --wait waits. The default is {WAIT_S}.",
+    type=Duration("s", least=0),
+    help=f"How long --wait waits. The default is {WAIT_S} (seconds).",
 )
 @as_json
 @click.pass_obj

@@ -20,6 +20,7 @@ from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.deleting import confirm
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.units import Duration
 from hexhub.cli.maintenance.storage_migration import migration
 from hexhub.errors import HubError
 
@@ -58,7 +59,12 @@ def show_stats(value: dict[str, Any], as_json: bool) -> None:
 @storage.command("sweep")
 @click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
 @click.option(
-    "--older-than", "hours", default=24, show_default=True, help="Minimum age in hours, at least 1."
+    "--older-than",
+    "hours",
+    type=Duration("h"),
+    default=24,
+    show_default=True,
+    help="Minimum age in hours, at least 1, or a duration such as 7d.",
 )
 @as_json
 @click.pass_obj

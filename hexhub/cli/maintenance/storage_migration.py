@@ -14,6 +14,7 @@ from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.units import Duration
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -35,9 +36,8 @@ def _waiting(command: F) -> F:
     )
     timeout = click.option(
         "--timeout",
-        type=click.IntRange(min=1),
-        metavar="SECONDS",
-        help="Stop waiting after this time. The cluster continues. [default: no limit]",
+        type=Duration("s", least=1),
+        help="Stop waiting after this time, such as 90s. The cluster continues. [default: no limit]",
     )
     return wait(timeout(command))
 

@@ -21,6 +21,7 @@ from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.units import Size
 from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
 from hexhub.cli.security.rules import identify_releases
 from hexhub.config import Config
@@ -569,9 +570,8 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
 @click.option("--path", help="One file, as `mirror show` lists it.")
 @click.option(
     "--quota",
-    type=click.IntRange(min=0),
-    metavar="BYTES",
-    help="Evict the least recently used files until the cache fits this size.",
+    type=Size(),
+    help="Evict the least recently used files until the cache fits this size, such as 20G.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
 @upstream_option

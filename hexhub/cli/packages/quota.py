@@ -2,23 +2,11 @@
 
 from __future__ import annotations
 
-import re
-
 import click
 
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
-
-UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-
-
-def _size(text: str | None) -> int | None:
-    if text is None:
-        return None
-    match = re.fullmatch(r"(\d{1,15})([KMGT]?)", text.upper().removesuffix("B").removesuffix("I"))
-    if match is None:
-        raise click.BadParameter(f"{text!r} is not a size such as 10G", param_hint="--bytes")
-    return int(match[1]) * UNITS[match[2]]
+from hexhub.cli.framework.units import Size
 
 
 @click.group("quota", cls=CommandGroup)
@@ -53,17 +41,12 @@ def _bound(value: int | None) -> str:
 
 @quota.command("set")
 @click.argument("repository")
-@click.option(
-    "--bytes",
-    "size",
-    metavar="SIZE",
-    help="Maximum total tarball size, such as 10G. Units: K, M, G, T.",
-)
+@click.option("--bytes", "size", type=Size(), help="Maximum total tarball size, such as 10G.")
 @click.option("--packages", type=int, metavar="N", help="Maximum number of packages.")
 @as_json
 @click.pass_obj
 def quota_set(
-    options: Options, repository: str, size: str | None, packages: int | None, as_json: bool
+    options: Options, repository: str, size: int | None, packages: int | None, as_json: bool
 ) -> None:
     """Set a repository's quota.
 
@@ -72,7 +55,7 @@ def quota_set(
     """
     if size is None and packages is None:
         raise click.UsageError("specify --bytes or --packages")
-    body = {"bytes": _size(size), "packages": packages}
+    body = {"bytes": size, "packages": packages}
     value = options.request("PUT", f"/quotas/{quote_segment(repository)}", body=body)
     text = (
         f"{repository}: {value['used_bytes']} of {_bound(value['bytes'])} bytes, "

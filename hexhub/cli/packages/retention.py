@@ -10,6 +10,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.units import Duration
 
 RUN_TIMEOUT_S = 600.0
 
@@ -68,7 +69,11 @@ def _day(moment: str | None) -> str:
 @click.argument("where")
 @click.option("--keep", type=int, default=20, show_default=True, help="Newest releases to keep.")
 @click.option(
-    "--keep-days", type=int, default=90, show_default=True, help="Days to keep each release."
+    "--keep-days",
+    type=Duration("d"),
+    default=90,
+    show_default=True,
+    help="Days to keep each release, or a duration such as 2w.",
 )
 @click.option(
     "--only",

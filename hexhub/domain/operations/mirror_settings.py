@@ -15,7 +15,8 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
-from hexhub.formats.configuration.sizes import format_size, parse_size
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
+from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
 from hexhub.schema import Setting
 
 MIRROR = "mirror"
@@ -28,7 +29,8 @@ BOUNDS = {
     "connections": (1, 64),
     "quota": (0, 999_999_999_999),
 }
-"""Lower and upper bounds, as for the settings of a node; times in ms."""
+"""Older members check the stored values against the same bounds when they change any of them."""
+DURATIONS = ("wait", "timeout", "retry_delay")
 
 
 class MirrorSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -59,7 +61,9 @@ def describe_range(name: str) -> str:
     """Return the values that a field of the form accepts."""
     least, greatest = BOUNDS[name]
     if name == "quota":
-        return f"a size such as 500M or 20G, up to {greatest >> 30}G"
+        return f"a size up to {greatest >> 30}G {describe_size()}"
+    if name in DURATIONS:
+        return f"{least:,} to {greatest:,} {describe_duration('ms', bare='ms')}"
     return f"{least:,} to {greatest:,}"
 
 
@@ -76,7 +80,10 @@ def parse_form(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
     values: dict[str, int | None] = {}
     for name, (least, greatest) in BOUNDS.items():
         text = fields.get(name, "")
-        number = parse_size(text) if name == "quota" or text.isdigit() else None
+        if name in DURATIONS:
+            number = parse_duration(text, "ms", bare="ms")
+        else:
+            number = parse_size(text) if name == "quota" or text.isdigit() else None
         fits = number is not None and least <= number <= greatest
         values[name] = number
         problems[name] = None if not text or fits else f"must be {describe_range(name)}"

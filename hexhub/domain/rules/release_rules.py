@@ -19,6 +19,7 @@ from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
 from hexhub.formats.configuration import rule_names
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.packages.version import Requirement
 from hexhub.formats.repository.registry_values import (
     Severity,
@@ -29,8 +30,6 @@ from hexhub.schema import PUBLIC, NamedUpstream, Organization, Rule
 PATTERN = re.compile(r"[A-Za-z0-9_*]{1,128}")
 ID_WORDS_MAX = 10
 REASON_LENGTH_MAX = 200
-AGE = re.compile(r"([0-9]{1,5})(h|d|w|mo)")
-HOURS = {"h": 1, "d": 24, "w": 24 * 7, "mo": 24 * 30}
 SEVERITIES = tuple(each.name.lower() for each in Severity)
 
 
@@ -160,10 +159,11 @@ def format_rule(rule: Rule) -> str:
 
 
 def _age_s(value: object) -> int:
-    match = AGE.fullmatch(str(value))
-    if match is None:
-        raise Invalid({"age": "must be a duration such as 12h, 7d, 2w or 1mo"})
-    return int(match[1]) * HOURS[match[2]] * 3600
+    for unit, hours in (("h", 1), ("d", 24), ("w", 7 * 24), ("mo", 30 * 24)):
+        count = parse_duration(str(value), unit, bare=None)
+        if count is not None and count <= rule_names.AGE_MAX:
+            return count * hours * 3600
+    raise Invalid({"age": f"must be a duration {describe_duration('h', bare=None)}"})
 
 
 def _parse_severity(value: object) -> str:

@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
 from msgspec import inspect
 
 from hexhub.errors import Malformed
-from hexhub.formats.configuration.rule_names import REASON_SEPARATOR
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
+from hexhub.formats.configuration.rule_names import REASON_SEPARATOR, normalize_age
+from hexhub.formats.configuration.sizes import describe_size, parse_size
 from hexhub.formats.text.spelling import suggestion
 
-UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-SIZE = re.compile(r"(\d{1,15})([KMGT]?)I?B?", re.IGNORECASE)
+COOLDOWN = re.compile(r"\A(\s*cooldown +)(\S+)")
 NODES_MAX = 200_000
 CHARACTERS_MAX = 16 << 20
 """Both limits apply after aliases are expanded."""
@@ -293,8 +295,8 @@ class _Reader:
         if self._nodes > NODES_MAX or self._characters > CHARACTERS_MAX:
             raise Malformed("the file is too large, or repeats its aliases too often")
 
-    def value(self, node: Any, kind: inspect.Type) -> Any:
-        """Convert a node. Raises Malformed."""
+    def value(self, node: Any, kind: inspect.Type, key: str = "") -> Any:
+        """Convert a node, which may be the value of a section's `key`. Raises Malformed."""
         self._count(node)
         if isinstance(kind, inspect.UnionType):
             if node.tag == NULL:
@@ -307,10 +309,10 @@ class _Reader:
         readers: dict[type[Any], Callable[[Any, Any], Any]] = {
             inspect.StructType: self._struct,
             inspect.DictType: self._dict,
-            inspect.ListType: self._list,
-            inspect.IntType: _number,
+            inspect.ListType: partial(self._list, key=key),
+            inspect.IntType: {"bytes": _size, "keep_days": _days}.get(key, _number),
             inspect.BoolType: _boolean,
-            inspect.StrType: _text,
+            inspect.StrType: _rule if key in ("rule", "rules") else _text,
         }
         read: Callable[[Any, Any], Any] = readers.get(type(kind), self._anything)
         return read(node, kind)
@@ -324,10 +326,7 @@ class _Reader:
             if name not in fields:
                 near = suggestion(name, fields)
                 raise _error(key, f"unknown key {name[:80]}{near}")
-            given = item
-            if name == "keep_days" and item.id == "scalar":
-                given = msgspec.structs.replace(item, value=item.value.removesuffix("d"))
-            found[name] = self.value(given, fields[name].type)
+            found[name] = self.value(item, fields[name].type, name)
             if name == "rules" and found[name]:
                 self._check_rules(item, found[name])
         for name, field in fields.items():
@@ -347,9 +346,9 @@ class _Reader:
             name: self.value(item, kind.value_type) for name, (_, item) in self._pairs(node).items()
         }
 
-    def _list(self, node: Any, kind: inspect.ListType) -> list[Any]:
+    def _list(self, node: Any, kind: inspect.ListType, key: str) -> list[Any]:
         items = node.value if node.id == "sequence" else [node]
-        return [self.value(item, kind.item_type) for item in items]
+        return [self.value(item, kind.item_type, key) for item in items]
 
     def _anything(self, node: Any, kind: inspect.Type, depth: int = 0) -> Any:
         self._count(node)
@@ -412,16 +411,28 @@ def _choice(node: Any, words: list[str]) -> str:
     return word if word in words else text
 
 
-def _number(node: Any, kind: object) -> int:
-    found = SIZE.fullmatch(_text(node, kind).replace("_", ""))
-    if found is None:
-        raise _error(
-            node, f"{node.value[:80]!r} is not a whole number (sizes may end in K, M, G or T)"
-        )
-    number = int(found[1]) * UNITS[found[2].upper()]
+def _rule(node: Any, kind: object) -> str:
+    return COOLDOWN.sub(lambda found: found[1] + normalize_age(found[2]), _text(node, kind))
+
+
+def _number(node: Any, kind: object, expected: str = "a whole number", suffix: str = "") -> int:
+    """Existing files may have a size's unit on any number, as in `packages: 1K`."""
+    number = parse_size(_text(node, kind).removesuffix(suffix).replace("_", ""))
+    if number is None:
+        raise _error(node, f"{node.value[:80]!r} is not {expected}")
     if number > NUMBER_MAX:
-        raise _error(node, f"{found[0]} is too large")
+        raise _error(node, f"{node.value[:80]} is too large")
     return number
+
+
+def _size(node: Any, kind: object) -> int:
+    return _number(node, kind, f"a size {describe_size()}")
+
+
+def _days(node: Any, kind: object) -> int:
+    if (days := parse_duration(_text(node, kind), "d", bare="d")) is not None:
+        return days
+    return _number(node, kind, f"a duration {describe_duration('d', bare='d')}", suffix="d")
 
 
 def _boolean(node: Any, kind: object) -> bool:

@@ -11,7 +11,8 @@ import msgspec
 from hexhub.formats.configuration.hub_config_file import HubFile
 
 DRAFT = "https://json-schema.org/draft/2020-12/schema"
-SIZE = r"^[0-9][0-9_]*([KMGTkmgt][Ii]?[Bb]?)?$"
+SIZE = r"^[0-9][0-9_]*((\.[0-9]+)? ?[KMGTkmgt][Ii]?[Bb]?)?$"
+DURATION = r"^[0-9]+(\.[0-9]+)? ?([smhdwSHDW]|[Mm][SsOo])$"
 BOOLEANS = (True, False, "yes", "no", "on", "off")
 
 
@@ -20,6 +21,7 @@ def text() -> str:
     """Return the JSON Schema of hub.yaml as formatted text."""
     schema = _allow_shorthands(msgspec.json.schema(HubFile))
     del schema["$defs"]["Secret"]["properties"]["value"]  # allowed only in API requests
+    schema["$defs"]["Retention"]["properties"]["keep_days"]["anyOf"][0]["pattern"] += f"|{DURATION}"
     schema = {"$schema": DRAFT, "title": "HexHub configuration", **schema}
     return json.dumps(schema, indent=2, ensure_ascii=False) + "\n"
 

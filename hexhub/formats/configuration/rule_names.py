@@ -5,6 +5,8 @@ License rules are stored as `licence …`. Stored data, JSON and older members d
 
 from __future__ import annotations
 
+from hexhub.formats.configuration.durations import parse_duration
+
 _STORED, _DISPLAYED = "licence", "license"
 
 DESPITE_DENY, DESPITE_COOLDOWN = "allow-despite-deny", "allow-despite-cooldown"
@@ -16,6 +18,8 @@ NAMED = ("deny", *ALLOWING)
 """The kinds that need only a release's name and version."""
 REASON_SEPARATOR = " # "
 """Precedes the reason in a one-line rule."""
+AGE_MAX = 99_999
+"""Before 0.9.0, a node reads a cooldown only as up to this many `h`, `d`, `w` or `mo`."""
 
 
 def display_name(id: str) -> str:
@@ -48,6 +52,12 @@ def format_age(seconds: str | None) -> str:
     """Format a cooldown rule's value as it is typed, such as `7d` or `12h`."""
     hours = int(seconds or 0) // 3600
     return f"{hours // 24}d" if hours % 24 == 0 else f"{hours}h"
+
+
+def normalize_age(text: str) -> str:
+    """Rewrite a cooldown such as `1.5d` for an older node. The node reports an invalid one."""
+    hours = parse_duration(text, "h", bare=None)
+    return text if hours is None or hours > AGE_MAX else format_age(str(hours * 3600))
 
 
 def _replace_kind(text: str, old: str, new: str) -> str:

@@ -1,4 +1,4 @@
-"""Sizes with a binary unit, as settings and forms accept them."""
+"""Sizes with a binary unit, as settings, options, forms and hub.yaml accept them."""
 
 from __future__ import annotations
 
@@ -7,10 +7,25 @@ import re
 _UNITS = {"T": 1 << 40, "G": 1 << 30, "M": 1 << 20, "K": 1 << 10, "": 1}
 
 
-def parse_size(text: str) -> int | None:
-    """Return the bytes of `500`, `10G` or `10 GiB`, or None for any other text."""
-    match = re.fullmatch(r"([0-9]{1,12}) ?([KMGT]?)(?:I?B)?", text.upper())
-    return int(match[1]) * _UNITS[match[2]] if match else None
+def parse_size(text: str, bare: str = "") -> int | None:
+    """Return the bytes of `20G`, `20Gi` or `1.5 GiB`. `bare` is the unit of a bare number.
+
+    Returns None for any other text, and for a fraction of a byte.
+    """
+    match = re.fullmatch(r"(\d{1,15})(?:\.(\d{1,9}))? ?(([KMGT]?)I?B?)", text.upper())
+    if match is None:
+        return None
+    whole, decimals, suffix, unit = match.groups("")
+    size, rest = divmod(
+        int(whole + decimals) * _UNITS[unit if suffix else bare], 10 ** len(decimals)
+    )
+    return None if rest else int(size)
+
+
+def describe_size(bare: str = "") -> str:
+    """Describe the values that `parse_size` accepts, for an error message."""
+    unit = f"{bare}iB" if bare else "bytes"
+    return f"in whole bytes, such as 500M or 1.5G (a bare number is in {unit})"
 
 
 def format_size(size: int) -> str:

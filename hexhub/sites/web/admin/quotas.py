@@ -8,12 +8,12 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.catalog import quotas
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.configuration.sizes import describe_size, parse_size
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Quota
 from hexhub.sites.web.common import form_errors, lockouts, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import form_text
 
-MEBIBYTE = 1 << 20
 DIGITS_MAX = 9
 NO_REPOSITORY = "Repository not found. Check the name."
 
@@ -22,15 +22,14 @@ async def put(call: Call) -> dict[str, str]:
     """Set a quota, or remove it if both limits are blank. Return errors by field."""
     repository, store = form_text(call, "repository"), call.hub.store
     try:
-        size, packages = _number(call, "mebibytes"), _number(call, "packages")
+        size, packages = _size(call), _number(call, "packages")
         if size is None and packages is None:
             with suppress(NotFound):
                 await store.transact(quotas.remove, call.origin, repository, call.now)
         else:
-            most = None if size is None else size * MEBIBYTE
-            await lockouts.check_quota(call, repository, most)
+            await lockouts.check_quota(call, repository, size)
             await store.transact_in_thread(
-                quotas.put, call.origin, repository, most, packages, call.now
+                quotas.put, call.origin, repository, size, packages, call.now
             )
     except Invalid as error:
         return form_errors.field_messages(error.errors, bytes="mebibytes")
@@ -50,6 +49,15 @@ async def allow_private_only(call: Call) -> StreamResponse:
     await call.hub.store.transact_in_thread(quotas.allow_private_only, call.origin, call.now)
     message = "The hub now refuses new public packages. You can change this under Repositories."
     return pages.redirect(return_paths.requested(call), message=message)
+
+
+def _size(call: Call) -> int | None:
+    """Parse the optional size. Raises Invalid."""
+    typed = form_text(call, "mebibytes").strip()
+    size = parse_size(typed, bare="M")
+    if typed and size is None:
+        raise Invalid({"mebibytes": f"must be a size {describe_size(bare='M')}"})
+    return size
 
 
 def _number(call: Call, field: str) -> int | None:

@@ -27,14 +27,14 @@ SITES: tuple[tuple[Site, str], ...] = (
     ("builds", "Hex and rebar3 installers"),
 )
 FIELDS = (
-    ("wait", "Timeout before serving stale data", "ms", "HEXHUB_UPSTREAM_WAIT"),
-    ("timeout", "Request timeout", "ms", "UPSTREAM_TIMEOUT"),
-    ("retry_attempts", "Retries", "", "UPSTREAM_RETRY_ATTEMPTS"),
-    ("retry_delay", "Delay before the first retry", "ms", "UPSTREAM_RETRY_DELAY"),
-    ("connections", "Maximum connections per node", "", "HEXHUB_UPSTREAM_CONNECTIONS"),
-    ("quota", "Maximum cache size (0 for unlimited)", "", "HEXHUB_MIRROR_QUOTA"),
+    ("wait", "Timeout before serving stale data", "HEXHUB_UPSTREAM_WAIT"),
+    ("timeout", "Request timeout", "UPSTREAM_TIMEOUT"),
+    ("retry_attempts", "Retries", "UPSTREAM_RETRY_ATTEMPTS"),
+    ("retry_delay", "Delay before the first retry", "UPSTREAM_RETRY_DELAY"),
+    ("connections", "Maximum connections per node", "HEXHUB_UPSTREAM_CONNECTIONS"),
+    ("quota", "Maximum cache size (0 for unlimited)", "HEXHUB_MIRROR_QUOTA"),
 )
-"""The name, label and unit of each setting, and the environment variable that it overrides."""
+"""The name and label of each setting, and the environment variable that it overrides."""
 RESULTS = {
     "ok": "succeeded",
     "not_modified": "unchanged",
@@ -74,14 +74,13 @@ async def _page(
             (
                 name,
                 label,
-                unit,
                 configured,
                 mirror_settings.format_field(
                     name, getattr(hub.registry.settings_override.configured, name)
                 ),
                 values[name],
             )
-            for name, label, unit, configured in FIELDS
+            for name, label, configured in FIELDS
         ],
         describe_range=mirror_settings.describe_range,
         errors=errors or {},

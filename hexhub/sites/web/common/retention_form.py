@@ -7,6 +7,7 @@ from typing import Any
 from cluster import View
 from hexhub.domain.lifecycle import retention
 from hexhub.errors import Invalid
+from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
 from hexhub.sites.web.common import form_errors
@@ -54,13 +55,15 @@ async def submit(call: Call, repository: str, package: str = "") -> dict[str, An
     with store.view() as view:
         retention.require_manager(view, call.origin, repository, package)
         saved = template_context(view, repository, package)["retention"]
-    given = {name: _number(form_text(call, name)) for name in ("keep", "keep_days")}
+    days = parse_duration(form_text(call, "keep_days"), "d", bare="d")
+    given = {"keep": _number(form_text(call, "keep")), "only": form_text(call, "only")}
     try:
-        row = retention.build_policy(
-            repository, package, given | {"only": form_text(call, "only")}, call.now
-        )
+        row = retention.build_policy(repository, package, given | {"keep_days": days}, call.now)
     except Invalid as error:
-        return {"retention_errors": form_errors.field_messages(error.errors)}
+        errors = form_errors.field_messages(error.errors)
+        if days is None:
+            errors["keep_days"] = f"must be a duration {describe_duration('d', bare='d')}"
+        return {"retention_errors": errors}
     if act != "save":
         return {
             "retention": saved | {"fields": row},

@@ -81,3 +81,8 @@ def test_schema_enums_match_the_domain_values() -> None:
     assert words(hub_config_file.SecretScan) == publishing_rules.SECRET_SCANS
     assert words(hub_config_file.IssuerKind) == ci_claims.KINDS
     assert set(words(hub_config_file.Level)) == set(notices.LEVELS)
+
+
+def test_the_schema_accepts_sizes_and_durations() -> None:
+    assert matches_schema("quota: {bytes: 1.5 GiB}\npackages: {oak: {retention: {keep_days: 2w}}}")
+    assert not matches_schema("quota: {bytes: 2w}")

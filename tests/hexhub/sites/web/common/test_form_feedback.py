@@ -115,9 +115,8 @@ async def test_own_administrator_mapping_is_not_removed_without_a_warning(hub, b
     assert "only through the group ops" in page.text
 
 
-async def test_exhausted_quota_is_confirmed_first(hub, browser, monkeypatch):
-    monkeypatch.setattr("hexhub.sites.web.admin.quotas.MEBIBYTE", 1)
-    page = await post(browser, "/admin/repositories/quota", repository="acme", mebibytes="1")
+async def test_exhausted_quota_is_confirmed_first(hub, browser):
+    page = await post(browser, "/admin/repositories/quota", repository="acme", mebibytes="1B")
     assert "already used up" in page.text
     with hub.hub.store.view() as view:
         assert view.count(Quota) == 0
