@@ -8,7 +8,7 @@ from textwrap import dedent
 import pytest
 
 from hexhub import snippets
-from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS, examples_for
+from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS, examples_for
 from tests.hexhub.cli.printed_commands import COMMAND, ROOT, texts
 from tests.hexhub.snippets.example_targets import TARGETS
 from tests.support.shell_hazards import find_hazards

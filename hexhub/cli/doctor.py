@@ -23,8 +23,9 @@ from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.diagnostics.finding_text import address_fix, describe_condition, describe_finding
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import ONE_NODE, THIS_CLUSTER
 from hexhub.findings import conditions
 from hexhub.findings.backups import NOT_SCHEDULED
 from hexhub.findings.finding import Finding
@@ -72,7 +73,7 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     yield from checks_network.check_upstream(config)
 
 
-@click.group(invoke_without_command=True, cls=CommandGroup)
+@click.group(invoke_without_command=True, cls=CommandGroup, target=THIS_CLUSTER)
 @as_json
 @click.pass_context
 def doctor(context: click.Context, as_json: bool) -> None:
@@ -154,7 +155,8 @@ def _finding_json(finding: Finding) -> dict[str, object]:
     }
 
 
-@doctor.command("client")
+@doctor.command("client", target=ONE_NODE)
+@example("> doctor.sh")
 @click.option("--url", help="The hub URL that developers use.", show_default="HEXHUB_URL")
 @click.pass_obj
 def client(options: Options, url: str | None) -> None:

@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
-
 import click
 
 from hexhub.cli.automation import hub_config
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.commands import find_command
+from hexhub.cli.framework.groups import CommandGroup, JobResult, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.cli.maintenance import backup, cluster, compact, storage, tables
-from hexhub.cli.mirroring import upstream
-from hexhub.cli.packages import publishing, removals, retention
+from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.cli.packages import publishing
 from hexhub.cli.remote import job_polling
-from hexhub.cli.server import secret
 from hexhub.formats.text.control_characters import for_terminal
 
 
-@click.group("job", cls=CommandGroup)
+@click.group("job", cls=CommandGroup, target=HUB_WIDE)
 def job() -> None:
     """List, follow and stop long-running jobs."""
 
@@ -46,6 +42,7 @@ def list_jobs(options: Options, as_json: bool) -> None:
 
 
 @job.command("attach")
+@example("JOB_ID")
 @click.argument("id")
 @click.option(
     "--exit-code", is_flag=True, help="For `apply --plan`, exit with 11 when there are changes."
@@ -69,7 +66,7 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
         if response.status >= 400:
             raise response.failure()
         arguments = ended["response"]["arguments"]
-        _show_result(ended["kind"], response.json(), arguments, as_json)
+        _show_result(ended["kind"], JobResult(response.json(), as_json, arguments))
         if exit_code and "plan" in arguments and hub_config.changes_of(response.json()):
             raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
     elif ended["state"] != "done":
@@ -86,46 +83,18 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
             )
 
 
-def _printers(
-    value: Any, arguments: dict[str, Any], as_json: bool
-) -> dict[str, Callable[[], None]]:
-    return {
-        "apply": lambda: hub_config.show_changes(value, as_json),
-        "backup run": lambda: backup.show_run(value, as_json),
-        "cluster demote": lambda: cluster.show_role(
-            value, as_json, arguments["name"], "read replica"
-        ),
-        "cluster promote": lambda: cluster.show_role(value, as_json, arguments["name"], "voter"),
-        "cluster remove": lambda: cluster.show_removal(value, as_json, arguments["name"]),
-        "cluster snapshot": lambda: cluster.show_snapshot(value, as_json),
-        "compact": lambda: compact.show_compaction(value, as_json),
-        "org delete": lambda: removals.show_org_deletion(value, as_json, arguments["organization"]),
-        "package move": lambda: removals.show_move(
-            value, as_json, f"{arguments['repository']}/{arguments['name']}"
-        ),
-        "package remove": lambda: removals.show_removal(value, as_json),
-        "retention run": lambda: retention.show_run(value, as_json),
-        "retention set": lambda: retention.show_change(value, as_json, "dry_run" in arguments),
-        "secret repair": lambda: secret.show_repair(value, as_json),
-        "storage stats": lambda: storage.show_stats(value, as_json),
-        "storage sweep": lambda: storage.show_sweep(value, as_json),
-        "storage verify": lambda: storage.show_verification(value, as_json, "repair" in arguments),
-        "tables check": lambda: tables.show_check(value, as_json),
-        "upstream remove": lambda: upstream.show_removal(value, as_json),
-    }
-
-
-def _show_result(command: str, value: Any, arguments: dict[str, Any], as_json: bool) -> None:
-    printers = _printers(value, arguments, as_json)
-    if command not in printers:  # such as one page of a slow list
+def _show_result(kind: str, result: JobResult) -> None:
+    command = find_command(kind)
+    if command is None or command.show_job is None:  # such as one page of a slow list
         raise Failed(
-            f"this job has finished, but was only one step of {command}: run it again",
+            f"this job has finished, but was only one step of {kind}: run it again",
             ExitCode.UNAVAILABLE,
         )
-    printers[command]()
+    command.show_job(result)
 
 
 @job.command("stop")
+@example("JOB_ID")
 @click.argument("id")
 @as_json
 @click.pass_obj

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from cluster import Transaction
-from hexhub.cli.framework import targets
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.routes import Route
 from hexhub.node import app
+from tests.hexhub.cli import declared
 
 SIZE_MAX = Transaction.SIZE_MAX // 2
 
@@ -35,7 +35,7 @@ def required_routes() -> set[str]:
 
 def required_commands() -> set[str]:
     """The commands that need the data directory. All others change data only through routes."""
-    names = {name for name, reason in targets.LOCAL_ONLY.items() if "data directory" in reason}
+    names = {name for name, reason in declared.LOCAL_ONLY.items() if "data directory" in reason}
     through_routes = {"serve", "cluster init", "cluster join", "secret rotate"}
     return {f"command {name}" for name in names - through_routes}
 

@@ -6,11 +6,12 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.group("client", cls=CommandGroup)
+@click.group("client", cls=CommandGroup, target=HUB_WIDE)
 def client() -> None:
     """Manage OAuth clients."""
 
@@ -35,6 +36,7 @@ def client_list(options: Options, as_json: bool) -> None:
 
 
 @client.command("create")
+@example("portal --redirect-uri https://portal.example.com/callback --scope api:read")
 @click.argument("name")
 @click.option("--redirect-uri", "uris", multiple=True, required=True, help="Redirect URI.")
 @click.option("--scope", "scopes", multiple=True, required=True, help="Allowed scope.")

@@ -6,6 +6,7 @@ import click
 
 from hexhub.cli.accounts.members import role_option
 from hexhub.cli.accounts.org import org
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
 
 
@@ -15,6 +16,7 @@ def invitation() -> None:
 
 
 @invitation.command("send")
+@example("acme nora@example.com --role write")
 @click.argument("organization")
 @click.argument("email")
 @role_option
@@ -42,6 +44,7 @@ def list_invitations(options: Options, organization: str, as_json: bool) -> None
 
 
 @invitation.command("withdraw")
+@example("acme nora@example.com")
 @click.argument("organization")
 @click.argument("email")
 @as_json

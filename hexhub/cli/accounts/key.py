@@ -6,8 +6,9 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
@@ -15,7 +16,7 @@ from hexhub.formats.configuration.key_presets import parse_permission
 from hexhub.formats.repository.download_events import key_identity
 
 
-@click.group("key", cls=CommandGroup)
+@click.group("key", cls=CommandGroup, target=HUB_WIDE)
 def key() -> None:
     """Manage API keys."""
 
@@ -33,6 +34,10 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
 
 
 @key.command("create")
+@example("laptop --user mara --preset publish-only --expires 90d")
+@example("contractor --org acme --preset fetch-packages --package core")
+@example("ci --org acme --preset fetch")
+@example("docs --org acme --permission docs:acme")
 @click.argument("name")
 @owner_options[0]
 @owner_options[1]
@@ -118,6 +123,7 @@ def _seconds(text: str) -> int:
 
 
 @key.command("list")
+@example("--org acme")
 @owner_options[0]
 @owner_options[1]
 @as_json
@@ -144,6 +150,7 @@ def key_list(options: Options, user_name: str | None, org: str | None, as_json: 
 
 
 @key.command("grant")
+@example("ci docs:acme --org acme")
 @click.argument("name")
 @click.argument("permission", metavar="DOMAIN[:RESOURCE]")
 @owner_options[0]
@@ -172,6 +179,7 @@ def key_grant(
 
 
 @key.command("revoke")
+@example("laptop --user mara")
 @click.argument("name")
 @owner_options[0]
 @owner_options[1]

@@ -12,14 +12,18 @@ import msgspec
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.common.urls import normalize_url
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import URL
 from hexhub.cli.remote import credentials, oauth
 from hexhub.cli.remote.admin_transport import PREFIX, require_admin_api
 from hexhub.cli.remote.hub_client import HubClient
 from hexhub.formats.text.control_characters import for_terminal
 
 
-@click.command()
+@click.command(cls=Command, target=URL)
+@example("https://hub.example.com")
+@example("https://hub.example.com --read-only")
 @click.argument("url", required=False)
 @click.option("--read-only", is_flag=True, help="Request `admin:read` instead of `admin`.")
 @click.option("--default", is_flag=True, help="Use this hub for commands that name no target.")
@@ -62,7 +66,8 @@ def login(options: Options, url: str | None, read_only: bool, default: bool, as_
     _warn_about_key()
 
 
-@click.command()
+@click.command(cls=Command, target=URL)
+@example("https://hub.example.com")
 @click.argument("url", required=False)
 @click.option(
     "--force", is_flag=True, help="Delete the credentials even if the session cannot be revoked."
@@ -102,7 +107,7 @@ def logout(options: Options, url: str | None, force: bool, as_json: bool) -> Non
         )
 
 
-@click.command()
+@click.command(cls=Command)
 @as_json
 @click.pass_obj
 def whoami(options: Options, as_json: bool) -> None:

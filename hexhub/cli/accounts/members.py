@@ -8,6 +8,7 @@ import click
 
 from hexhub.cli.accounts.org import org
 from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.formats.configuration import group_advice
 from hexhub.formats.text.control_characters import for_terminal
@@ -28,6 +29,7 @@ def member() -> None:
 
 
 @member.command("add")
+@example("acme nora --role write")
 @click.argument("organization")
 @click.argument("username")
 @role_option
@@ -41,6 +43,7 @@ def add(options: Options, organization: str, username: str, role: str, as_json: 
 
 
 @member.command("role")
+@example("acme nora admin")
 @click.argument("organization")
 @click.argument("username")
 @click.argument("role", type=click.Choice(["read", "write", "admin"]))
@@ -57,6 +60,7 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
 
 
 @member.command("remove")
+@example("acme nora")
 @click.argument("organization")
 @click.argument("username")
 @as_json

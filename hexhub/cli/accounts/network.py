@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.group("network", cls=CommandGroup)
+@click.group("network", cls=CommandGroup, target=HUB_WIDE)
 def network() -> None:
     """Block IP addresses or exempt them from rate limits."""
 
@@ -20,6 +21,7 @@ def _put(options: Options, address: str, rule: str, reason: str, as_json: bool) 
 
 
 @network.command("block")
+@example("203.0.113.0/24 --reason 'Abusive crawler'")
 @click.argument("address")
 @click.option("--reason", default="", help="The reason, shown in the list.")
 @as_json
@@ -30,6 +32,7 @@ def block(options: Options, address: str, reason: str, as_json: bool) -> None:
 
 
 @network.command("unlimit")
+@example("10.0.0.0/8 --reason 'CI runners'")
 @click.argument("address")
 @click.option("--reason", default="", help="The reason, shown in the list.")
 @as_json

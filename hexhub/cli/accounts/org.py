@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.group("org", cls=CommandGroup)
+@click.group("org", cls=CommandGroup, target=HUB_WIDE)
 def org() -> None:
     """Manage organizations, members and invitations."""
 
 
 @org.command("create")
+@example("acme --admin mara")
 @click.argument("name")
 @click.option("--admin", required=True, help="The username of the first administrator.")
 @as_json

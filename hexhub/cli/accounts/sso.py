@@ -8,8 +8,9 @@ import click
 
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
 from hexhub.findings.sso import GAPS
 from hexhub.formats.text.control_characters import for_terminal
 
@@ -18,7 +19,7 @@ AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier r
 AFTER_REPLACEMENT = "Their earlier groups apply until they link, or you run `hexhub sso prune`."
 
 
-@click.group("sso", cls=CommandGroup)
+@click.group("sso", cls=CommandGroup, target=HUB_WIDE)
 def sso() -> None:
     """Manage single sign-on (SSO) and SCIM."""
 
@@ -33,6 +34,8 @@ def _right(right: str | None, admin: bool) -> str | None:
 
 
 @sso.command("map")
+@example("developers acme:write")
+@example("platform --admin")
 @click.argument("group")
 @click.argument("right", required=False, metavar="[ORGANIZATION:ROLE]")
 @admin_option
@@ -66,6 +69,7 @@ def list_groups(options: Options, as_json: bool) -> None:
 
 
 @sso.command("remove")
+@example("developers acme:write")
 @click.argument("group")
 @click.argument("right", required=False, metavar="[ORGANIZATION:ROLE]")
 @admin_option
@@ -82,6 +86,8 @@ def remove_group(
 
 
 @sso.command("move")
+@example("--from https://login.example.org")
+@example("--new-provider")
 @click.option("--from", "earlier", metavar="URL", help="The earlier issuer, if there are several.")
 @click.option("--new-provider", is_flag=True, help="The issuer is a different provider.")
 @as_json
@@ -106,6 +112,8 @@ def move(options: Options, earlier: str | None, new_provider: bool, as_json: boo
 
 
 @sso.command("prune")
+@example("--dry-run")
+@example("--yes")
 @click.option(
     "--group",
     "groups",
@@ -184,7 +192,7 @@ ACCOUNT_LISTS = {
 }
 
 
-@sso.command("status")
+@sso.command("status", target=ONE_NODE)
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:

@@ -10,8 +10,9 @@ import click
 from hexhub.cli.accounts.access_review import format_report
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.formats.configuration import group_advice
 from hexhub.formats.packages.version import sort_key
 
@@ -28,12 +29,13 @@ password_stdin = click.option(
 )
 
 
-@click.group("user", cls=CommandGroup)
+@click.group("user", cls=CommandGroup, target=HUB_WIDE)
 def user() -> None:
     """Manage user accounts."""
 
 
 @user.command("create")
+@example("mara --email mara@example.com --admin")
 @click.argument("name")
 @click.option("--email", required=True, help="Email address. It is marked as verified.")
 @click.option("--admin", is_flag=True, help="Make the account an administrator of this hub.")
@@ -126,6 +128,7 @@ def user_enable(options: Options, name: str, as_json: bool) -> None:
 
 
 @user.command("password")
+@example("mara --password-stdin < password.txt")
 @click.argument("name")
 @password_stdin
 @as_json

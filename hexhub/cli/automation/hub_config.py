@@ -11,7 +11,9 @@ import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, print_warnings, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.packages.package import withheld_warning
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
@@ -21,7 +23,8 @@ from hexhub.formats.network.admin_requests import ENVELOPE_HEADER
 APPLY_TIMEOUT_S = 600.0
 
 
-@click.command("export")
+@click.command("export", cls=Command, target=HUB_WIDE)
+@example("> hub.yaml")
 @as_json
 @click.pass_obj
 def export(options: Options, as_json: bool) -> None:
@@ -38,7 +41,11 @@ def export(options: Options, as_json: bool) -> None:
     )
 
 
-@click.command("apply")
+@click.command(
+    "apply", cls=Command, target=HUB_WIDE, show_job=lambda job: show_changes(job.value, job.as_json)
+)
+@example("-f hub.yaml --dry-run")
+@example("-f hub.yaml --prune")
 @click.option(
     "--file",
     "-f",

@@ -11,8 +11,10 @@ import msgspec
 from aiohttp import ClientError
 
 from hexhub.cli.common.http_client import create_client
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Options
 from hexhub.cli.framework.package_access import PackageAccess, select_access
+from hexhub.cli.framework.targets import URL
 from hexhub.formats.network import mcp as protocol
 from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
 
@@ -21,7 +23,8 @@ REQUEST_TIMEOUT_S = 60.0
 FAILED = -32603
 
 
-@click.command("mcp")
+@click.command("mcp", cls=Command, target=URL)
+@example("--hub https://hub.example.com")
 @click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
 @click.pass_obj
 def mcp(options: Options, hub: str | None) -> None:

@@ -11,7 +11,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import (
     Failed,
     Options,
@@ -20,6 +20,7 @@ from hexhub.cli.framework.node import (
     quote_segment,
     show,
 )
+from hexhub.cli.framework.targets import HUB_WIDE
 
 FORMATS = ("json", "slack", "teams", "discord")
 TEST_S = 15.0
@@ -45,12 +46,13 @@ def _organization_query(org: str) -> dict[str, str]:
     return {"org": org} if org else {}
 
 
-@click.group("webhook", cls=CommandGroup)
+@click.group("webhook", cls=CommandGroup, target=HUB_WIDE)
 def hook() -> None:
     """Manage webhooks."""
 
 
 @hook.command("add")
+@example("https://ci.example.com/hex --org acme --event 'release.*'")
 @click.argument("url")
 @_organization_option(callback=_reject_empty)
 @click.option(
@@ -160,6 +162,7 @@ def log(options: Options, id: str, org: str, as_json: bool) -> None:
 
 
 @hook.command("resend")
+@example("WEBHOOK_ID DELIVERY_ID")
 @click.argument("id")
 @click.argument("delivery")
 @organization_option
@@ -173,6 +176,7 @@ def resend(options: Options, id: str, delivery: str, org: str, as_json: bool) ->
 
 
 @hook.command("switch")
+@example("WEBHOOK_ID off")
 @click.argument("id")
 @click.argument("state", type=click.Choice(("on", "off")))
 @organization_option

@@ -12,7 +12,9 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import THIS_MACHINE
 from hexhub.cli.framework.units import Duration
 
 TIMEOUT_S = 4.0
@@ -67,7 +69,9 @@ def wait_for_health(options: Options, path: str, seconds: float) -> tuple[int, b
     return request_health(options, path)
 
 
-@click.command()
+@click.command(cls=Command, target=THIS_MACHINE)
+@example("ready")
+@example("ready --wait 60")
 @click.argument("part", type=click.Choice(sorted(PATHS)), default="all")
 @click.option(
     "--wait",

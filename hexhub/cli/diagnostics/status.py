@@ -9,14 +9,16 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics import finding_text
 from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.findings import backups, conditions
 from hexhub.findings.cluster import describe_cluster
 from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
 
 
-@click.command()
+@click.command(cls=Command, target=HUB_WIDE)
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:

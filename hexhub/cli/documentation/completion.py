@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.framework.groups import Command, example
+from hexhub.cli.framework.targets import STANDALONE
 
-@click.command("completion")
+
+@click.command("completion", cls=Command, target=STANDALONE)
+@example("bash >> ~/.bashrc")
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion(shell: str) -> None:
     """Print a shell completion script."""

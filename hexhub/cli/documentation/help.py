@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.framework.groups import Command, example
+from hexhub.cli.framework.targets import STANDALONE
 
-@click.command("help")
+
+@click.command("help", cls=Command, target=STANDALONE)
+@example("user create")
 @click.argument("words", nargs=-1, metavar="[COMMAND]...")
 @click.pass_context
 def help_(context: click.Context, words: tuple[str, ...]) -> None:

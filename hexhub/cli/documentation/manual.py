@@ -10,8 +10,8 @@ import click
 from hexhub import __version__
 from hexhub.cli.documentation.reference import render_reference
 from hexhub.cli.framework.commands import EXIT_CODES
-from hexhub.cli.framework.examples import examples_for
-from hexhub.cli.framework.groups import help_paragraphs
+from hexhub.cli.framework.groups import Command, example, help_paragraphs
+from hexhub.cli.framework.targets import STANDALONE
 
 
 def _escape_roff(text: str) -> str:
@@ -57,7 +57,7 @@ def _command(name: str, command: click.Command) -> list[str]:
         _escape_roff(" ".join((command.help or "").split())),
         *_options(command),
     ]
-    if examples := examples_for(name.partition(" ")[2]):
+    if examples := getattr(command, "examples", None):
         lines += [".PP", "Examples:", ".nf", *map(_escape_roff, examples), ".fi"]
     return lines
 
@@ -75,7 +75,8 @@ def _options(command: click.Command) -> list[str]:
     return lines
 
 
-@click.command("man")
+@click.command("man", cls=Command, target=STANDALONE)
+@example("| man -l -")
 @click.option("--markdown", is_flag=True, help="Print the CLI reference as Markdown instead.")
 @click.pass_context
 def man(context: click.Context, markdown: bool) -> None:

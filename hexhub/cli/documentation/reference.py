@@ -8,9 +8,7 @@ from collections.abc import Iterator
 import click
 
 from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS
-from hexhub.cli.framework.examples import examples_for
-from hexhub.cli.framework.groups import ALIASES, help_paragraphs
-from hexhub.cli.framework.targets import LOCAL_ONLY
+from hexhub.cli.framework.groups import ALIASES, Command, help_paragraphs
 from hexhub.cli.framework.units import Duration, Size
 
 INTRODUCTION = """\
@@ -64,10 +62,11 @@ def render_reference(root: click.Group) -> str:
 
 def _command_blocks(command: click.Command, path: str, described: set[Row]) -> Iterator[str]:
     """Render a command and its subcommands. The options in `described` appear only in the usage."""
+    assert isinstance(command, Command)
     yield f"{'####' if ' ' in path else '###'} {path}"
     if not isinstance(command, click.Group) or command.invoke_without_command:
         usage = " ".join(["hexhub", path, *_usage(command, described)])
-        yield f"`{usage}`" + (" (local only)" if path in LOCAL_ONLY else "")
+        yield f"`{usage}`" + (" (local only)" if command.target.local_reason else "")
     yield from help_paragraphs(command)
     if rows := [row for row in _option_rows(command) if row not in described]:
         yield _list(rows)
@@ -79,7 +78,7 @@ def _command_blocks(command: click.Command, path: str, described: set[Row]) -> I
     if shared := [row for row in shared if descriptions[row[0]] == 1]:
         yield "Shared options:"
         yield _list(shared)
-    if examples := examples_for(path):
+    if examples := command.examples:
         yield "\n".join(["```sh", *examples, "```"])
     for name, subcommand in subcommands.items():
         yield from _command_blocks(subcommand, f"{path} {name}", described | set(shared))

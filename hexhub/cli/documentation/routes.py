@@ -10,10 +10,12 @@ from pathlib import Path
 import click
 
 import hexhub
+from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import as_json, format_table, show
+from hexhub.cli.framework.targets import STANDALONE
 
 
-@click.command()
+@click.command(cls=Command, target=STANDALONE)
 @as_json
 def routes(as_json: bool) -> None:
     """List HTTP routes and their required permissions."""

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, MutableMapping
 from importlib import import_module
+from typing import Any
 
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.framework.examples import examples_for
-from hexhub.cli.framework.targets import enforce_targets
+from hexhub.cli.framework.groups import ALIASES, Command
 
 COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "advisory": ("security.advisory",),
@@ -169,16 +169,13 @@ EXIT_CODES = {
 }
 
 
-def _set_epilogs(command: click.Command, path: str) -> None:
-    """End the help of a command and its subcommands with examples and exit codes."""
-    command.epilog = "Exit codes: 0 success, 1 failure, 2 usage error (more: `hexhub --help`)."
-    if examples := examples_for(path):
-        # Click does not rewrap a paragraph that starts with \b.
-        command.epilog = "\n  ".join(["\b\nExamples:", *examples]) + f"\n\n{command.epilog}"
-    if isinstance(command, click.Group):
-        for name, subcommand in command.commands.items():
-            if not subcommand.hidden:  # a hidden group shares the commands of a visible one
-                _set_epilogs(subcommand, f"{path} {name}")
+def find_command(path: str) -> Command | None:
+    """Import the command that `path` begins with, such as `user create` or an alias of it."""
+    first, *rest = path.split()
+    command: Any = Commands().get(ALIASES.get(first, first))
+    for word in rest:
+        command = getattr(command, "commands", {}).get(word, command)
+    return command if isinstance(command, Command) else None
 
 
 class Commands(MutableMapping[str, click.Command]):
@@ -186,10 +183,9 @@ class Commands(MutableMapping[str, click.Command]):
 
     def __getitem__(self, word: str) -> click.Command:
         home, *_ = [import_module(f"hexhub.cli.{name}") for name in COMMAND_MODULES[word]]
-        declared: tuple[click.Command, ...] = home.COMMANDS
+        declared: tuple[Command, ...] = home.COMMANDS
         command = next(command for command in declared if command.name == word)
-        _set_epilogs(command, word)
-        enforce_targets(command, word)
+        command.mount(word)
         return command
 
     def __iter__(self) -> Iterator[str]:

@@ -7,9 +7,8 @@ import shlex
 
 import click
 
-from hexhub.cli.framework.commands import COMMAND_MODULES
+from hexhub.cli.framework.commands import COMMAND_MODULES, find_command
 from hexhub.cli.framework.node import Options
-from hexhub.cli.framework.targets import uses_operator_routes
 
 # The first alternative skips quoted arguments, which are user text.
 SUGGESTION = re.compile(r"(?<!\w)'[^'\n]*'|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))")
@@ -27,7 +26,8 @@ def with_hub(message: str) -> str:
         return message
 
     def insert_options(match: re.Match[str]) -> str:
-        if match[2] not in COMMAND_MODULES or not all(map(uses_operator_routes, match.groups())):
+        command = find_command(match[1]) if match[2] in COMMAND_MODULES else None
+        if command is None or not command.target.uses_operator_routes:
             return match[0]
         words = ["hexhub"]
         if options.hub is not None:

@@ -21,7 +21,7 @@ from hexhub.cli.common.local_node import LocalNode, Shell, any_node_exists, sele
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.common.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
 from hexhub.cli.common.urls import normalize_url
-from hexhub.cli.framework.hub_wide import any_member
+from hexhub.cli.framework.any_member import any_member
 from hexhub.cli.remote import credentials
 from hexhub.config import Config
 from hexhub.formats.text.control_characters import for_terminal

@@ -12,6 +12,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.imports.importing import (
     dry_run,
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 
 @import_.command("hub")
+@example("https://old.example.com/repo --public-key old.pem --user mara")
 @click.argument("url")
 @click.option(
     "--api", "api_url", metavar="URL", help="The source's API URL.", show_default="URL/api"

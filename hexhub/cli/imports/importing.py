@@ -9,12 +9,13 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.imports.report import ImportReport
 
 
-@click.group("import", cls=CommandGroup)
+@click.group("import", cls=CommandGroup, target=HUB_WIDE)
 def import_() -> None:
     """Import packages from another registry or a backup.
 
@@ -37,6 +38,7 @@ dry_run = click.option("--dry-run", is_flag=True, help="Validate without importi
 
 
 @import_.command("static")
+@example("./registry --repository acme --user mara")
 @click.argument("folder", type=click.Path(path_type=Path, exists=True, file_okay=False))
 @click.option(
     "--repository",
@@ -78,6 +80,7 @@ def static(
 
 
 @import_.command("phoenix")
+@example("backup.tar --user mara --dry-run")
 @click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
 @repository_option
 @user_option

@@ -12,8 +12,9 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transfers import replacing
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import HUB_WIDE, STANDALONE
 from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
 from hexhub.formats.text import text_file
@@ -25,7 +26,8 @@ def audit() -> None:
     """Export and verify the audit log."""
 
 
-@audit.command("export")
+@audit.command("export", target=HUB_WIDE)
+@example("--since 2026-01-01 --output audit.jsonl")
 @click.option("--since", metavar="DATE", help="Start at this ISO 8601 date. [default: all records]")
 @click.option(
     "--output",
@@ -70,7 +72,8 @@ def _export_lines(options: Options, since: str | None, standard_names: bool) -> 
         after = lines[-1]["place"]
 
 
-@audit.command("verify")
+@audit.command("verify", target=STANDALONE)
+@example("audit.jsonl")
 @click.argument("file", type=click.File("rb"), default="-")
 @as_json
 def verify(file: BinaryIO, as_json: bool) -> None:

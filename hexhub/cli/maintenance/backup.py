@@ -24,8 +24,9 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.cli.framework import deleting, input_files
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.targets import DATA_DIR, STANDALONE
 from hexhub.cli.maintenance.backup_locations import (
     LocationType,
     Selection,
@@ -85,6 +86,7 @@ def backup() -> None:
 
 
 @backup.command("create")
+@example("hub.tar.gz --passphrase-file passphrase.txt")
 @click.argument("file", type=path)
 @passphrase_file
 @click.option(
@@ -254,6 +256,7 @@ def _progress(what: str) -> Iterator[Progress]:
 
 
 @backup.command("list")
+@example("s3://hexhub-backups/production")
 @click.argument("location", type=LocationType(file_okay=False), required=False)
 @as_json
 @click.pass_obj
@@ -289,7 +292,8 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
             click.echo(f"note: {each['name']} is tables-only, and has no packages", err=True)
 
 
-@backup.command("run")
+@backup.command("run", show_job=lambda job: show_run(job.value, job.as_json))
+@example("--rescan")
 @click.option(
     "--rescan",
     is_flag=True,
@@ -315,6 +319,7 @@ def show_run(value: dict[str, Any], as_json: bool) -> None:
 
 
 @backup.command("claim")
+@example("--dry-run")
 @click.option("--dry-run", is_flag=True, help="Only show the current owner.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 @as_json
@@ -337,7 +342,8 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
     show(value, as_json, f"Cluster {value['cluster']} owns {value['location']}.")
 
 
-@backup.command("verify")
+@backup.command("verify", target=STANDALONE)
+@example("hub.tar.gz --passphrase-file passphrase.txt")
 @click.argument("file", type=LocationType())
 @at_option
 @include_incomplete
@@ -385,7 +391,9 @@ def verify(
     _report_missing(file, value)
 
 
-@backup.command("restore")
+@backup.command("restore", target=DATA_DIR)
+@example("hub.tar.gz --passphrase-file passphrase.txt --dry-run")
+@example("s3://hexhub-backups/production --at 2026-01-31T14:30Z --passphrase-file passphrase.txt")
 @click.argument("file", type=LocationType())
 @at_option
 @include_incomplete

@@ -15,8 +15,9 @@ from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.cluster_state import read_any_state, read_state
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE, LOCAL_NODE
 from hexhub.cli.framework.units import Duration
 from hexhub.cli.maintenance.cluster_waiting import (
     print_lost,
@@ -46,7 +47,7 @@ def cluster() -> None:
     """Manage cluster membership and node maintenance."""
 
 
-@cluster.command("status")
+@cluster.command("status", target=HUB_WIDE)
 @click.option("--wait", is_flag=True, help="Wait until it is safe to stop or remove a voter.")
 @click.option(
     "--timeout",
@@ -133,7 +134,9 @@ def _missing_objects(member: dict[str, Any]) -> str:
     return "unknown" if member.get("missing_objects") is None else str(member["missing_objects"])
 
 
-@cluster.command("join")
+@cluster.command("join", target=LOCAL_NODE)
+@example("hub1@10.0.0.1:5000")
+@example("hub1@10.0.0.1:5000 --replica")
 @click.argument("target", metavar="NAME@HOST[:CLUSTER_PORT]")
 @click.option("--replica", is_flag=True, help="Join as a read replica, which does not vote.")
 @click.option("--force", is_flag=True, help="Join even if this node has data. Requires --discard.")
@@ -195,7 +198,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     show(value, as_json, f"{value['left']} has left the cluster")
 
 
-@cluster.command("init")
+@cluster.command("init", target=LOCAL_NODE)
 @as_json
 @click.pass_obj
 def init(options: Options, as_json: bool) -> None:
@@ -246,7 +249,9 @@ def undrain(options: Options, as_json: bool) -> None:
     show(value, as_json, f"{value['node']} is no longer drained")
 
 
-@cluster.command("remove")
+@cluster.command(
+    "remove", show_job=lambda job: show_removal(job.value, job.as_json, job.arguments["name"])
+)
 @click.argument("name")
 @skip_copy
 @as_json
@@ -273,7 +278,10 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
     show(value, as_json, f"{name} is no longer a member")
 
 
-@cluster.command("promote")
+@cluster.command(
+    "promote",
+    show_job=lambda job: show_role(job.value, job.as_json, job.arguments["name"], "voter"),
+)
 @click.argument("name")
 @as_json
 @click.pass_obj
@@ -283,7 +291,10 @@ def promote(options: Options, name: str, as_json: bool) -> None:
     show_role(request_change(options, path), as_json, name, "voter")
 
 
-@cluster.command("demote")
+@cluster.command(
+    "demote",
+    show_job=lambda job: show_role(job.value, job.as_json, job.arguments["name"], "read replica"),
+)
 @click.argument("name")
 @skip_copy
 @as_json
@@ -316,7 +327,7 @@ def transfer(options: Options, name: str | None, as_json: bool) -> None:
     show(value, as_json, f"{value['leader']} is now the leader")
 
 
-@cluster.command("snapshot")
+@cluster.command("snapshot", show_job=lambda job: show_snapshot(job.value, job.as_json))
 @as_json
 @click.pass_obj
 def snapshot(options: Options, as_json: bool) -> None:
@@ -330,7 +341,7 @@ def show_snapshot(value: dict[str, Any], as_json: bool) -> None:
     show(value, as_json, f"Snapshot written to {value['folder']}")
 
 
-@cluster.command("restart-plan")
+@cluster.command("restart-plan", target=HUB_WIDE)
 @as_json
 @click.pass_obj
 def restart_plan(options: Options, as_json: bool) -> None:

@@ -10,14 +10,17 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.cli.maintenance.cluster import cluster
 from hexhub.local.ownership import restore_ownership
 
 MISSING_SHOWN_MAX = 20
 
 
-@cluster.command("recover")
+@cluster.command("recover", target=DATA_DIR)
+@example("--discard-others hub2 hub3")
 @click.option(
     "--discard-others",
     is_flag=True,

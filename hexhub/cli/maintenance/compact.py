@@ -6,12 +6,13 @@ from typing import Any
 
 import click
 
+from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Options, as_json, show
 
 TIMEOUT_S = 3600.0
 
 
-@click.command("compact")
+@click.command("compact", cls=Command, show_job=lambda job: show_compaction(job.value, job.as_json))
 @as_json
 @click.pass_obj
 def compact(options: Options, as_json: bool) -> None:

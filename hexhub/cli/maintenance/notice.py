@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.group("announcement", cls=CommandGroup)
+@click.group("announcement", cls=CommandGroup, target=HUB_WIDE)
 def notice() -> None:
     """Manage the announcement that Hex clients display."""
 
 
 @notice.command("set")
+@example("'Maintenance starts at 18:00 UTC'")
 @click.argument("text")
 @click.option(
     "--level",

@@ -18,8 +18,9 @@ from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.deleting import confirm
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.cli.framework.units import Duration
 from hexhub.cli.maintenance.storage_migration import migration
 from hexhub.errors import HubError
@@ -41,7 +42,7 @@ def storage() -> None:
     """Verify, clean up and migrate object storage."""
 
 
-@storage.command("stats")
+@storage.command("stats", show_job=lambda job: show_stats(job.value, job.as_json))
 @as_json
 @click.pass_obj
 def stats(options: Options, as_json: bool) -> None:
@@ -56,7 +57,8 @@ def show_stats(value: dict[str, Any], as_json: bool) -> None:
     show(value, as_json, "\n".join(lines))
 
 
-@storage.command("sweep")
+@storage.command("sweep", show_job=lambda job: show_sweep(job.value, job.as_json))
+@example("--dry-run")
 @click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
 @click.option(
     "--older-than",
@@ -91,6 +93,7 @@ def show_sweep(value: dict[str, Any], as_json: bool) -> None:
 
 
 @storage.command("claim")
+@example("--dry-run")
 @click.option("--dry-run", is_flag=True, help="Only list the other clusters that use the storage.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 @as_json
@@ -119,7 +122,11 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
     show(value, as_json, text + (f"\nUnregistered: {others}" if others else ""))
 
 
-@storage.command("verify")
+@storage.command(
+    "verify",
+    show_job=lambda job: show_verification(job.value, job.as_json, "repair" in job.arguments),
+)
+@example("--deep --repair")
 @click.option("--deep", is_flag=True, help="Also read every object and verify its checksum.")
 @click.option("--repair", is_flag=True, help="Replace damaged objects from peers or the upstream.")
 @as_json
@@ -176,7 +183,8 @@ def _json_lines(pieces: Iterator[bytes]) -> Iterator[dict[str, Any]]:
             yield from map(json.loads, lines)
 
 
-@storage.command("migrate")
+@storage.command("migrate", target=DATA_DIR)
+@example("--to s3")
 @click.option("--to", required=True, type=click.Choice(["s3", "local"]), help="The destination.")
 @click.option("--no-read-back", is_flag=True, help="Skip verification of the copies.")
 @as_json

@@ -12,7 +12,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.units import Duration
 
@@ -50,6 +50,7 @@ _force = click.option(
 
 
 @migration.command("start")
+@example("--to s3")
 @click.option("--to", required=True, type=click.Choice(["s3", "local"]), help="The destination.")
 @_waiting
 @as_json

@@ -22,7 +22,7 @@ def tables() -> None:
     """Check and rebuild the database tables."""
 
 
-@tables.command("check")
+@tables.command("check", show_job=lambda job: show_check(job.value, job.as_json))
 @as_json
 @click.pass_obj
 @explain_unknown_route()

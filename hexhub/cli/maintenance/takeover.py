@@ -9,6 +9,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 
 QUESTION = "Unreferenced objects will be deleted, and earlier backups will expire. Take over?"
@@ -16,7 +17,8 @@ LABELS = {"needs_takeover": "needs a takeover"}
 ROUTES = {"storage": "/storage/claim", "backups": "/backups/claim"}
 
 
-@click.command("takeover")
+@click.command("takeover", cls=Command)
+@example("--dry-run")
 @click.option("--dry-run", is_flag=True, help="Only show the current owners.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 @click.option(

@@ -20,6 +20,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.common.transfers import Upload, replacing
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.mirroring import (
     bundle_advisories,
@@ -58,6 +59,8 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 
 
 @mirror.command("export")
+@example("mirror.tar")
+@example("mirror.tar --upstream oban")
 @click.argument("file", type=click.Path(dir_okay=False))
 @click.option(
     "--upstream",

@@ -19,8 +19,9 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
 from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE, SETTINGS
 from hexhub.cli.framework.units import Size
 from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
 from hexhub.cli.security.rules import identify_releases
@@ -73,12 +74,14 @@ def is_public_disabled(options: Options) -> bool:
         return response.status == 422
 
 
-@click.group("mirror", cls=CommandGroup)
+@click.group("mirror", cls=CommandGroup, target=HUB_WIDE)
 def mirror() -> None:
     """Manage the mirror's cached packages and allowed sources."""
 
 
 @mirror.command("add")
+@example("--lock mix.lock --with-docs")
+@example("rebar3_hex 'plug@~> 1.16'")
 @click.argument("packages", nargs=-1, metavar="[NAME[@REQUIREMENT]]...")
 @click.option(
     "--lock",
@@ -354,7 +357,7 @@ def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
         raise Failed(f"{counts['refused']} files are blocked by rules", ExitCode.INVALID)
 
 
-@mirror.command("key")
+@mirror.command("key", target=SETTINGS)
 @click.argument("fingerprint", required=False, metavar="[SHA256:…]")
 @click.option(
     "--output",
@@ -483,7 +486,7 @@ def mirror_show(
     show(value, as_json, format_table(rows, heads))
 
 
-@mirror.command("stats")
+@mirror.command("stats", target=ONE_NODE)
 @upstream_option
 @as_json
 @click.pass_obj
@@ -534,7 +537,7 @@ def format_size(size: float) -> str:
     return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
 
 
-@mirror.command("verify")
+@mirror.command("verify", target=ONE_NODE)
 @upstream_option
 @as_json
 @click.pass_obj
@@ -566,6 +569,8 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
 
 
 @mirror.command("evict")
+@example("plug")
+@example("--quota 10000000000 --dry-run")
 @click.argument("package", required=False)
 @click.option("--path", help="One file, as `mirror show` lists it.")
 @click.option(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
 from hexhub.cli.mirroring.mirror import format_size, mirror
 from hexhub.cli.mirroring.source_requests import request
@@ -17,6 +17,7 @@ def source() -> None:
 
 
 @source.command("add")
+@example("https://github.com/tailwindlabs")
 @click.argument("url_prefix")
 @as_json
 @click.pass_obj

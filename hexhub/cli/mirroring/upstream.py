@@ -11,9 +11,10 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.input_files import read_text
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.errors import Malformed
 from hexhub.formats.text import text_file
 
@@ -22,7 +23,7 @@ REMOVE_TIMEOUT_S = 600.0
 KEY_SIZE_MAX = 16 * 1024
 
 
-@click.group("vendor", cls=CommandGroup)
+@click.group("vendor", cls=CommandGroup, target=HUB_WIDE)
 def upstream() -> None:
     """Mirror vendor repositories and hex.pm organizations."""
 
@@ -99,6 +100,7 @@ def list_all(options: Options) -> list[dict[str, Any]]:
 
 
 @upstream.command("add")
+@example("oban https://repo.oban.pro --org acme --fingerprint SHA256:… --key-file license.txt")
 @click.argument("name")
 @click.argument("url")
 @click.option("--org", required=True, help="The organization that can fetch from it.")
@@ -121,6 +123,7 @@ def add(options: Options, /, name: str, url: str, org: str, as_json: bool, **giv
 
 
 @upstream.command("set")
+@example("oban --key-file license.txt")
 @click.argument("name")
 @click.option("--url", help="A new URL. This discards the stored key.")
 @click.option("--org", help="The organization that can fetch from it.")
@@ -165,7 +168,7 @@ def public_key(options: Options, name: str, as_json: bool) -> None:
     show(shown, as_json, value["public_key"].rstrip())
 
 
-@upstream.command("remove")
+@upstream.command("remove", show_job=lambda job: show_removal(job.value, job.as_json))
 @click.argument("name")
 @confirmation_options
 @as_json

@@ -9,8 +9,9 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.findings.packages import SERVE_AGAIN
 
 STATES = {
@@ -21,7 +22,7 @@ STATES = {
 SERVED = {"own": "this hub's", "upstream": "the upstream"}
 
 
-@click.group("package", cls=CommandGroup)
+@click.group("package", cls=CommandGroup, target=HUB_WIDE)
 def package() -> None:
     """Manage packages, approvals and reserved names."""
 
@@ -34,6 +35,8 @@ def _split(name: str) -> tuple[str, str]:
 
 
 @package.command("allow")
+@example("acme/jason")
+@example("hexpm/plug --wins own")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @click.option(
     "--wins",
@@ -107,6 +110,7 @@ def _state(conflict: Mapping[str, str]) -> str:
 
 
 @package.command("reserve")
+@example("'acme_*'")
 @click.argument("pattern")
 @as_json
 @click.pass_obj
@@ -117,6 +121,7 @@ def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
 
 
 @package.command("release")
+@example("'acme_*'")
 @click.argument("pattern")
 @as_json
 @click.pass_obj

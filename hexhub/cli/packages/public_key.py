@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Options, as_json, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.command("public-key")
+@click.command("public-key", cls=Command, target=HUB_WIDE)
 @click.option("--fingerprint", is_flag=True, help="Print the fingerprint instead.")
 @as_json
 @click.pass_obj

@@ -12,7 +12,9 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied
 from hexhub.cli.common.transport import Request, Response
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
+from hexhub.cli.framework.targets import URL
 from hexhub.errors import Malformed
 from hexhub.formats.packages import docs_archive, file_tree, tarball
 from hexhub.formats.text.control_characters import for_terminal
@@ -20,7 +22,8 @@ from hexhub.formats.text.control_characters import for_terminal
 TIMEOUT_S = 120.0
 
 
-@click.command("publish")
+@click.command("publish", cls=Command, target=URL)
+@example("build/core-1.2.0.tar --hub https://hub.example.com --organization acme")
 @click.argument(
     "file", metavar="TARBALL", type=click.Path(exists=True, dir_okay=False, path_type=Path)
 )

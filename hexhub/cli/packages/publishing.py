@@ -8,6 +8,7 @@ import click
 
 from hexhub.cli.accounts.org import org
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.packages.package import package
 from hexhub.cli.remote import job_polling
@@ -36,6 +37,7 @@ ignore_option = click.option(
 
 
 @org.command("publishing")
+@example("acme --approvals 1 --secret-scan block")
 @click.argument("organization")
 @click.option(
     "--secret-scan",
@@ -71,6 +73,7 @@ def organization_publishing(
 
 
 @package.command("publishing")
+@example("acme/core --secret-scan-ignore 'test/fixtures/*'")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @approvals_option
 @mapping_option
@@ -154,6 +157,7 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
 
 
 @package.command("approve")
+@example("acme/core 1.2.0")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @click.option("--checksum", help="Refuse if the tarball no longer has this reviewed checksum.")
@@ -167,6 +171,7 @@ def approve(options: Options, name: str, version: str, checksum: str | None, as_
 
 
 @package.command("reject")
+@example("acme/core 1.2.0 --reason 'Missing changelog'")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @click.option("--reason", required=True, help="The reason, for the publisher.")
@@ -184,6 +189,8 @@ def _decision(name: str, version: str, act: str) -> str:
 
 
 @package.command("scan")
+@example("acme/core")
+@example("--all --detach")
 @click.argument("name", metavar="REPOSITORY/NAME", required=False)
 @click.option("--all", "every", is_flag=True, help="Scan all repositories.")
 @click.option("--detach", is_flag=True, help="Run the scan in the background.")

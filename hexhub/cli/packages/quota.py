@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.framework.units import Size
 
 
-@click.group("quota", cls=CommandGroup)
+@click.group("quota", cls=CommandGroup, target=HUB_WIDE)
 def quota() -> None:
     """Manage repository quotas.
 
@@ -40,6 +41,7 @@ def _bound(value: int | None) -> str:
 
 
 @quota.command("set")
+@example("acme --bytes 10G --packages 200")
 @click.argument("repository")
 @click.option("--bytes", "size", type=Size(), help="Maximum total tarball size, such as 10G.")
 @click.option("--packages", type=int, metavar="N", help="Maximum number of packages.")

@@ -9,6 +9,7 @@ import click
 from hexhub.cli.accounts.org import org
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.packages.package import package
 from hexhub.domain.core.typed_names import suggest_versions, with_suggestions
@@ -25,7 +26,8 @@ def _require_reason(reason: str | None) -> None:
         raise click.UsageError("specify --reason, or preview with --dry-run")
 
 
-@package.command("remove")
+@package.command("remove", show_job=lambda job: show_removal(job.value, job.as_json))
+@example("acme/core 1.2.0 --reason 'Leaked credentials'")
 @click.argument("package_name", metavar="REPOSITORY/NAME")
 @click.argument("version", required=False)
 @reason_option
@@ -92,6 +94,7 @@ def show_removal(value: dict[str, Any], as_json: bool) -> None:
 
 
 @package.command("add-owner")
+@example("hexpm/acorn mara")
 @click.argument("package_name", metavar="REPOSITORY/NAME")
 @click.argument("username")
 @as_json
@@ -107,6 +110,7 @@ def package_add_owner(options: Options, package_name: str, username: str, as_jso
 
 
 @package.command("remove-owner")
+@example("hexpm/acorn olaf")
 @click.argument("package_name", metavar="REPOSITORY/NAME")
 @click.argument("username")
 @as_json
@@ -117,7 +121,13 @@ def package_remove_owner(options: Options, package_name: str, username: str, as_
     show(value, as_json, f"Removed {username} from the owners of {package_name}")
 
 
-@package.command("move")
+@package.command(
+    "move",
+    show_job=lambda job: show_move(
+        job.value, job.as_json, f"{job.arguments['repository']}/{job.arguments['name']}"
+    ),
+)
+@example("hexpm/core acme")
 @click.argument("package_name", metavar="REPOSITORY/NAME")
 @click.argument("target", metavar="REPOSITORY")
 @as_json
@@ -153,7 +163,12 @@ def _path(package_name: str) -> str:
     return f"/repos/{quote_segment(repository)}/packages/{quote_segment(name)}"
 
 
-@org.command("delete")
+@org.command(
+    "delete",
+    show_job=lambda job: show_org_deletion(job.value, job.as_json, job.arguments["organization"]),
+)
+@example("acme --dry-run")
+@example("acme --reason 'Team dissolved'")
 @click.argument("name")
 @reason_option
 @as_json

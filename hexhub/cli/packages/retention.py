@@ -8,14 +8,15 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.framework.units import Duration
 
 RUN_TIMEOUT_S = 600.0
 
 
-@click.group("retention", cls=CommandGroup)
+@click.group("retention", cls=CommandGroup, target=HUB_WIDE)
 def retention() -> None:
     """Manage retention policies for old releases.
 
@@ -65,7 +66,10 @@ def _day(moment: str | None) -> str:
     return (moment or "never")[:10]
 
 
-@retention.command("set")
+@retention.command(
+    "set", show_job=lambda job: show_change(job.value, job.as_json, "dry_run" in job.arguments)
+)
+@example("acme --keep 10 --keep-days 30 --dry-run")
 @click.argument("where")
 @click.option("--keep", type=int, default=20, show_default=True, help="Newest releases to keep.")
 @click.option(
@@ -173,7 +177,8 @@ def remove(options: Options, where: str, as_json: bool) -> None:
     show(value, as_json, f"Removed the retention policy of {where}. {now}")
 
 
-@retention.command("run")
+@retention.command("run", show_job=lambda job: show_run(job.value, job.as_json))
+@example("acme --dry-run")
 @click.argument("where")
 @click.option("--dry-run", "--plan", "dry_run", is_flag=True, help="Preview without deleting.")
 @as_json
@@ -195,6 +200,7 @@ def show_run(value: dict[str, Any], as_json: bool) -> None:
 
 
 @retention.command("restore")
+@example("acme/core 1.2.0-rc.1")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @as_json

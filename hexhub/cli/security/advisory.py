@@ -8,8 +8,9 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
@@ -18,12 +19,13 @@ from hexhub.formats.text.control_characters import for_terminal
 DESCRIBED_MAX = 20
 
 
-@click.group("advisory", cls=CommandGroup)
+@click.group("advisory", cls=CommandGroup, target=HUB_WIDE)
 def advisory() -> None:
     """Import security advisories and accept known risks."""
 
 
 @advisory.command("import")
+@example("all.zip")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @as_json
 @click.pass_obj
@@ -102,6 +104,7 @@ def _scope(scope: str) -> tuple[str, dict[str, str]]:
 
 
 @advisory.command("accept")
+@example("acme/shop GHSA-xxxx-xxxx-xxxx --reason 'Not reachable' --expires 2030-01-31")
 @click.argument("scope")
 @click.argument("id")
 @click.option("--reason", required=True, help="Why the risk is acceptable.")
@@ -117,6 +120,7 @@ def accept(options: Options, scope: str, id: str, reason: str, expires: str, as_
 
 
 @advisory.command("revoke")
+@example("acme/shop GHSA-xxxx-xxxx-xxxx")
 @click.argument("scope")
 @click.argument("id")
 @as_json

@@ -13,8 +13,10 @@ from aiohttp import ClientConnectorCertificateError, ClientError
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.http_client import certificate_failure, create_client, fetch
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
+from hexhub.cli.framework.targets import URL
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.text.control_characters import for_terminal, json_for_terminal
 from hexhub.outbound.http_client import NotAllowed, TooLarge
@@ -29,7 +31,8 @@ REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
 """Distinguishes the report of a 0.1 hub, which has no outcome header, from a proxy's sign-in page."""
 
 
-@click.command("check")
+@click.command("check", cls=Command, target=URL)
+@example("mix.lock --hub https://hub.example.com --fail high")
 @click.argument("lock", type=click.Path(exists=True, dir_okay=False))
 @click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
 @click.option(

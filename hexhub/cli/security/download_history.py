@@ -10,7 +10,9 @@ from typing import Any
 
 import click
 
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Options, as_json, format_table, print_warnings
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import MATCHED_MAX
 from hexhub.formats.repository.download_events import HistoryEntry, credential_identity
 from hexhub.formats.text.control_characters import for_terminal
@@ -28,7 +30,9 @@ HEADINGS = (
 )
 
 
-@click.command("downloads")
+@click.command("downloads", cls=Command, target=HUB_WIDE)
+@example("--package jason --version 1.4.0")
+@example("--org acme --key ci --csv")
 @click.option("--package", metavar="[REPOSITORY/]NAME", help="List downloads of this package.")
 @click.option("--version", metavar="VERSION", help="List downloads of this exact version.")
 @click.option(

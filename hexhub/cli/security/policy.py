@@ -9,16 +9,18 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE
 
 
-@click.group("policy", cls=CommandGroup)
+@click.group("policy", cls=CommandGroup, target=HUB_WIDE)
 def policy() -> None:
     """Manage signed dependency policies."""
 
 
 @policy.command("put")
+@example("acme strict policy.json")
 @click.argument("organization")
 @click.argument("name")
 @click.argument("file", type=click.File("rb"))
@@ -48,6 +50,7 @@ def list_policies(options: Options, organization: str, as_json: bool) -> None:
 
 
 @policy.command("delete")
+@example("acme strict")
 @click.argument("organization")
 @click.argument("name")
 @as_json

@@ -12,8 +12,9 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.lock_files import LockFile, read_lock
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
 from hexhub.formats.configuration.rule_names import (
     ALLOWING,
@@ -28,7 +29,7 @@ from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal
 
 
-@click.group("rules", cls=CommandGroup)
+@click.group("rules", cls=CommandGroup, target=HUB_WIDE)
 def rules() -> None:
     """Block releases by name, age, advisory or license.
 
@@ -100,6 +101,8 @@ def rule_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 @rules.command("allow")
+@example("jason --version '== 1.4.5' --despite cooldown")
+@example("'phoenix*' --despite deny")
 @click.argument("pattern")
 @click.option(
     "--despite",
@@ -118,6 +121,7 @@ def rules_allow(options: Options, despite: str | None, **values: Any) -> None:
 
 
 @rules.command("deny")
+@example("plug --version '< 1.4.0'")
 @click.argument("pattern")
 @version_option
 @rule_options
@@ -127,6 +131,7 @@ def rules_deny(options: Options, **values: Any) -> None:
 
 
 @rules.command("cooldown")
+@example("7d")
 @click.argument("age")
 @package_option
 @rule_options
@@ -144,6 +149,7 @@ def rules_retired(options: Options, **values: Any) -> None:
 
 
 @rules.command("advisory")
+@example("high")
 @click.argument("severity")
 @package_option
 @rule_options
@@ -163,6 +169,7 @@ def licence() -> None:
 
 
 @licence.command("deny")
+@example("'AGPL-*'")
 @click.argument("licence", metavar="LICENSE")
 @package_option
 @rule_options
@@ -172,6 +179,7 @@ def licence_deny(options: Options, licence: str, **values: Any) -> None:
 
 
 @licence.command("allow")
+@example("MIT")
 @click.argument("licence", metavar="LICENSE")
 @package_option
 @rule_options
@@ -185,6 +193,7 @@ rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, h
 
 
 @rules.command("remove")
+@example("'deny plug < 1.4.0'")
 @click.argument("rule")
 @repository_option
 @as_json
@@ -208,6 +217,7 @@ def _verdict(value: dict[str, Any]) -> str:
 
 
 @rules.command("explain")
+@example("plug 1.3.0")
 @click.argument("package", metavar="[REPOSITORY/]PACKAGE")
 @click.argument("version")
 @as_json
@@ -234,6 +244,7 @@ def _warn_if_outdated(verdicts: list[dict[str, Any]]) -> None:
 
 
 @rules.command("test")
+@example("--lock mix.lock --cooldown 14d")
 @click.option(
     "--lock",
     "lock",

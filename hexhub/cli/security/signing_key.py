@@ -10,12 +10,13 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.deleting import Consent, confirmation_options
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.errors import Malformed
 
 
-@click.group("signing-key", cls=CommandGroup)
+@click.group("signing-key", cls=CommandGroup, target=HUB_WIDE)
 def signing_key() -> None:
     """List and rotate the registry signing key."""
 
@@ -42,6 +43,8 @@ def list_keys(options: Options, as_json: bool) -> None:
 
 
 @signing_key.command("rotate")
+@example("--dry-run")
+@example("--to-file new-key.pem --yes")
 @click.option(
     "--to-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),

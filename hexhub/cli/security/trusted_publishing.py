@@ -5,18 +5,20 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
 
 KINDS = ("github", "gitlab", "forgejo", "generic")
 
 
-@click.group("issuer", cls=CommandGroup)
+@click.group("issuer", cls=CommandGroup, target=HUB_WIDE)
 def issuer() -> None:
     """Manage OIDC issuers for trusted publishing."""
 
 
 @issuer.command("add")
+@example("company https://gitlab.example.com --kind gitlab")
 @click.argument("name")
 @click.argument("url")
 @click.option("--kind", type=click.Choice(KINDS), required=True, help="The type of CI provider.")
@@ -50,7 +52,7 @@ def remove_issuer(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"Removed issuer {name} and {value['publishers']} publishers")
 
 
-@issuer.command("test")
+@issuer.command("test", target=ONE_NODE)
 @click.argument("name")
 @as_json
 @click.pass_obj
@@ -67,6 +69,7 @@ def test_issuer(options: Options, name: str, as_json: bool) -> None:
 
 
 @issuer.command("map")
+@example("github tlee tomas")
 @click.argument("name")
 @click.argument("login")
 @click.argument("username")
@@ -80,6 +83,7 @@ def map_login(options: Options, name: str, login: str, username: str, as_json: b
 
 
 @issuer.command("unmap")
+@example("github tlee")
 @click.argument("name")
 @click.argument("login")
 @as_json
@@ -103,7 +107,7 @@ def list_logins(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, text)
 
 
-@click.group("publisher", cls=CommandGroup)
+@click.group("publisher", cls=CommandGroup, target=HUB_WIDE)
 def publisher() -> None:
     """Manage trusted publishers (CI without API keys)."""
 
@@ -117,6 +121,7 @@ def _path(package: str) -> str:
 
 
 @publisher.command("add")
+@example("acme/core --claim repository=acme/core --workflow publish.yml")
 @click.argument("package")
 @click.option("--issuer", default="github", show_default=True, help="The issuer's name.")
 @click.option(
@@ -193,6 +198,7 @@ def list_publishers(options: Options, package: str, as_json: bool) -> None:
 
 
 @publisher.command("remove")
+@example("acme/core PUBLISHER_ID")
 @click.argument("package")
 @click.argument("id")
 @as_json
@@ -204,6 +210,7 @@ def remove_publisher(options: Options, package: str, id: str, as_json: bool) -> 
 
 
 @publisher.command("only")
+@example("acme/core")
 @click.argument("package")
 @click.option("--off", is_flag=True, help="Allow owners to publish again.")
 @as_json

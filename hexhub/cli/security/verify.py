@@ -13,8 +13,10 @@ from aiohttp import ClientError
 from hexhub.cli.common import http_client
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.framework.package_access import PackageAccess, select_access
+from hexhub.cli.framework.targets import URL
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import attestation, signing_key
 from hexhub.formats.packages import tarball
@@ -29,7 +31,8 @@ REQUEST_TIMEOUT_S = 30.0
 Fetch = Callable[[str], Awaitable[tuple[int, bytes]]]
 
 
-@click.command("verify")
+@click.command("verify", cls=Command, target=URL)
+@example("core-1.2.0.tar --hub https://hub.example.com --organization acme")
 @click.argument("file", metavar="TARBALL", type=click.Path(exists=True, dir_okay=False))
 @click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEXHUB_HUB]")
 @click.option("--organization", help="The owning organization.  [default: the public repository]")

@@ -18,6 +18,7 @@ from hexhub.cli.diagnostics.checks_local import (
 from hexhub.cli.diagnostics.checks_settings import warn_about_differences
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.targets import SETTINGS, STANDALONE
 from hexhub.cli.server import pending_restart
 from hexhub.config import DEFAULT, Setting, check_data_dir, check_listening, describe, reference
 from hexhub.outbound import trust_store
@@ -30,7 +31,7 @@ def config() -> None:
     """Show, validate and reload settings."""
 
 
-@config.command("show")
+@config.command("show", target=SETTINGS)
 @as_json
 @click.pass_obj
 def config_show(options: Options, as_json: bool) -> None:
@@ -81,13 +82,13 @@ def _with_inherited(setting: Setting, state: dict[str, Any]) -> Setting:
     return replace(setting, value=inherited["value"], source=source)
 
 
-@config.command("reference")
+@config.command("reference", target=STANDALONE)
 def config_reference() -> None:
     """Print the settings reference as Markdown."""
     click.echo(reference(), nl=False)
 
 
-@config.command("check")
+@config.command("check", target=SETTINGS)
 @as_json
 @click.pass_obj
 def config_check(options: Options, as_json: bool) -> None:

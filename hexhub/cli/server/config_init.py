@@ -10,6 +10,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.node_files import Account, service_account
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import Target
 from hexhub.cli.server.config import config
 from hexhub.config import SETTINGS_FILE, example, find_home, service_paths
 from hexhub.config.loading import settings_files_of
@@ -17,7 +18,9 @@ from hexhub.errors import CannotStart
 from hexhub.local import private_files
 
 
-@config.command("init")
+@config.command(
+    "init", target=Target(local_reason="writes the node's settings file", connects=False)
+)
 @click.argument("file", required=False)
 @as_json
 @click.pass_obj

@@ -12,8 +12,9 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
+from hexhub.cli.framework.targets import LOCAL_NODE
 from hexhub.local import private_files
 
 
@@ -22,7 +23,8 @@ def secret() -> None:
     """Rotate the root secret and repair encrypted values."""
 
 
-@secret.command("rotate")
+@secret.command("rotate", target=LOCAL_NODE)
+@example("--to-file new-secret.txt")
 @click.option(
     "--to-file",
     required=True,
@@ -95,7 +97,8 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         )
 
 
-@secret.command("repair")
+@secret.command("repair", show_job=lambda job: show_repair(job.value, job.as_json))
+@example("--from-file old-secret.txt")
 @click.option(
     "--from-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),

@@ -9,14 +9,17 @@ from functools import partial
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Options, as_json
+from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
 from hexhub.runtime import allocator
 from hexhub.storage.s3_client import check_extra
 
 
-@click.command()
+@click.command(cls=Command, target=DATA_DIR)
+@example("--port 4000 --data-dir /var/lib/hexhub")
 @click.option("--port", help="Port to listen on.", show_default="PORT, 4000")
 @click.option("--host", help="IP address to listen on.", show_default="HEXHUB_HOST, 127.0.0.1")
 @click.option("--url", help="Public URL of the hub.", show_default="HEXHUB_URL")

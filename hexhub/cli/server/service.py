@@ -14,7 +14,9 @@ import click
 
 from hexhub.cli.common.local_node import load_launch
 from hexhub.cli.common.node_files import find_account
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options
+from hexhub.cli.framework.targets import STANDALONE
 from hexhub.cli.server.gen_config import gen_config
 from hexhub.config import Config, find_checkout, service_paths
 from hexhub.config.systemd import USER, read_service
@@ -26,6 +28,7 @@ HIDDEN = (*HOMES, Path("/tmp"), Path("/var/tmp"))
 
 
 @gen_config.command("systemd")
+@example("> /etc/systemd/system/hexhub.service")
 @click.option(
     "--command", metavar="PATH", help="The executable to run. [default: this installation]"
 )
@@ -49,7 +52,7 @@ def systemd(options: Options, command: str | None) -> None:
         _hint(f"{path} must belong to {USER}: install -d -o {USER} -g {USER} {path}")
 
 
-@gen_config.command("sysusers")
+@gen_config.command("sysusers", target=STANDALONE)
 def sysusers() -> None:
     """Print /etc/sysusers.d/hexhub.conf, which defines the service user."""
     click.echo(sysusers_entry())

@@ -20,11 +20,19 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import load_launch, warn
 from hexhub.cli.diagnostics.checks_local import check_extras
 from hexhub.cli.diagnostics.health import PATHS, wait_for_health
-from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.targets import Target
 from hexhub.cli.server import service as generated
 from hexhub.cli.server.service_cluster import changes, existing_data, plan
-from hexhub.config import Config, check_listening, example, load, service_paths, systemd
+from hexhub.config import (
+    Config,
+    check_listening,
+    example as render_settings,
+    load,
+    service_paths,
+    systemd,
+)
 from hexhub.config.loading import settings_files_of
 
 SYSUSERS = Path("/etc/sysusers.d/hexhub.conf")
@@ -37,7 +45,12 @@ def service() -> None:
     """Install the systemd service and rotate its root secret."""
 
 
-@service.command("install")
+@service.command(
+    "install", target=Target(local_reason="installs a service on this machine", connects=False)
+)
+@example("--url https://hub.example.com --behind-proxy 127.0.0.1 --backup-dir /var/backups/hexhub")
+@example("--cluster hex_hub1@10.0.0.1,hub2@10.0.0.2,hub3@10.0.0.3")
+@example("--join")
 @click.option("--url", help="Public URL of the hub.")
 @click.option("--behind-proxy", metavar="ADDRESS", help="IP address of the reverse proxy.")
 @click.option(
@@ -229,7 +242,7 @@ def _write_settings(account: node_files.Account, settings: dict[str, str]) -> No
             account.create_settings_file(passphrase, secrets.token_urlsafe(24) + "\n")
         settings = settings | {"backup_passphrase_file": str(passphrase)}
     values = {name: json.dumps(text, ensure_ascii=False) for name, text in settings.items()}
-    account.create_settings_file(service_paths.settings_file(), example(values))
+    account.create_settings_file(service_paths.settings_file(), render_settings(values))
 
 
 def _render_unit(program: str, writable: list[str]) -> str:

@@ -26,7 +26,9 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import load_launch
 from hexhub.cli.diagnostics.health import PATHS, RETRY_S, wait_for_health
 from hexhub.cli.framework import input_files
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
+from hexhub.cli.framework.targets import Target
 from hexhub.cli.server.root_secret_file import RootSecretFile, find_root_secret
 from hexhub.cli.server.secret import describe_unreadable
 from hexhub.cli.server.service_install import START_TIMEOUT_S, require_root, run_program, service
@@ -39,7 +41,12 @@ SECRET = re.compile(r"[A-Za-z0-9+/=_-]{32,}")
 GENERATE = "`head -c 32 /dev/urandom | base64`"
 
 
-@service.command("rotate-secret")
+@service.command(
+    "rotate-secret",
+    target=Target(local_reason="restarts the service on this machine", connects=False),
+)
+@example("--yes")
+@example("--to-file /root/root-secret")
 @click.option(
     "--to-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),

@@ -17,9 +17,7 @@ from unittest.mock import patch
 from aiohttp.web import ServerRunner, UnixSite
 
 from hexhub import cli
-from hexhub.cli.framework import targets
-from hexhub.cli.framework.commands import COMMAND_MODULES
-from hexhub.cli.framework.groups import ALIASES
+from hexhub.cli.framework.commands import find_command
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.server import HttpServer
 from hexhub.local import control_socket
@@ -87,9 +85,8 @@ class RemoteNode(Node):
 
 
 def _works_remotely(command: str = "", subcommand: str = "") -> bool:
-    command = ALIASES.get(command, command)
-    paths = (command, f"{command} {subcommand}")
-    return command in COMMAND_MODULES and all(map(targets.uses_operator_routes, paths))
+    found = command and find_command(f"{command} {subcommand}")
+    return bool(found) and found.target.uses_operator_routes
 
 
 def run(*arguments: str, stdin: str = "", environ: dict[str, str]) -> Output:

@@ -10,9 +10,9 @@ import pytest
 
 from hexhub.cli import hexhub
 from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS
-from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS, examples_for
 from hexhub.cli.framework.groups import ALIASES, CommandGroup, help_paragraphs
 from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS, examples_for
 from tests.hexhub.packages import package
 
 REFERENCE = Path(__file__).resolve().parents[3] / "docs/reference/cli.md"

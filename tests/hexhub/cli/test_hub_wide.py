@@ -3,9 +3,8 @@
 import pytest
 
 from hexhub.cli import hexhub
-from hexhub.cli.framework.hub_wide import HUB_WIDE
-from hexhub.cli.framework.targets import uses_operator_routes
 from hexhub.local import control_socket
+from tests.hexhub.cli.declared import HUB_WIDE, uses_operator_routes
 from tests.hexhub.cli.local_machine import machine as machine
 
 MEMBER = {"cluster": "one", "state": "active", "quorum": True, "replica": False}

@@ -16,9 +16,9 @@ from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
 from hexhub.backup.incremental.bucket import BucketUnavailable
-from hexhub.cli import jobs as job_commands
 from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.common.transport import SocketTransport
+from hexhub.cli.framework.commands import find_command
 from hexhub.cli.remote import cluster_transport, job_polling
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
@@ -122,7 +122,7 @@ async def test_every_job_that_changes_the_hub_can_be_reattached():
     names = {
         each.job for route, each in admin_requests.ROUTES.items() if not route.startswith("GET")
     }
-    assert names - {""} <= set(job_commands._printers(None, {}, False))
+    assert all(find_command(name).show_job for name in names - {""})
 
 
 @pytest.mark.extended

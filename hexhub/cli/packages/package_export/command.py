@@ -7,11 +7,15 @@ from pathlib import Path
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.packages.package import package
 
 
 @package.command("export")
+@example("/srv/hex")
+@example("/srv/hex --repository acme")
+@example("hosted --lock mix.lock")
 @click.argument("folder", metavar="DIR", type=click.Path(file_okay=False))
 @click.option("--repository", metavar="NAME", help="Export only this repository.")
 @click.option(

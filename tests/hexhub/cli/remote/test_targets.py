@@ -11,11 +11,12 @@ import pytest
 
 from hexhub import cli
 from hexhub.cli.common import local_node
-from hexhub.cli.framework import node, targets
-from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS
+from hexhub.cli.framework import node
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.mirroring import bundle
+from tests.hexhub.cli import declared
 from tests.hexhub.cli.command_tree import ALL
+from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/reference/remote-administration.md"
 ARGUMENTS = {
@@ -47,7 +48,7 @@ USE_EXAMPLE = {
 }
 """Commands that need more than their required parameters."""
 # `import hub` reads its source first. test_import_hub.py runs it over HTTP without settings.
-REMOTE = sorted(set(filter(targets.uses_operator_routes, ALL)) - {"import hub"})
+REMOTE = sorted(set(filter(declared.uses_operator_routes, ALL)) - {"import hub"})
 
 
 def write_inputs():
@@ -108,24 +109,22 @@ def isolated(mock, tmp_path, monkeypatch):
 @pytest.mark.parametrize("path", REMOTE)
 def test_remote_command_uses_the_hub_and_reports_its_refusal(isolated, path):
     output = isolated.run(*path.split(), *arguments_for(path, isolated.url))
-    assert isolated.requests, (
-        f"list the command in cli/framework/targets.py or in ARGUMENTS: {output}"
-    )
+    assert isolated.requests, f"declare the command's target, or list it in ARGUMENTS: {output}"
     assert output.code == (6 if path == "health" else 4), output
 
 
-@pytest.mark.parametrize("path", sorted(targets.LOCAL_ONLY))
+@pytest.mark.parametrize("path", sorted(declared.LOCAL_ONLY))
 def test_local_command_refuses_a_hub(isolated, path):
     words = [*path.split(), *arguments_for(path, isolated.url)]
     variants = [["--hub", isolated.url, *words], [*words, "--hub", isolated.url]]
     for arguments in variants if path == "serve" else [*variants, words]:
         output = isolated.run(*arguments)
         assert (output.code, output.out, isolated.requests) == (2, "", [])
-        assert f"`hexhub {path}` {targets.LOCAL_ONLY[path]}" in output.err
+        assert f"`hexhub {path}` {declared.LOCAL_ONLY[path]}" in output.err
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("path", sorted(targets.STANDALONE))
+@pytest.mark.parametrize("path", sorted(declared.STANDALONE))
 def test_standalone_command_ignores_the_hub(isolated, path):
     words = [*path.split(), *arguments_for(path, isolated.url)]
     output = isolated.run(*words)
@@ -146,7 +145,7 @@ def test_import_skips_a_forbidden_file_but_stops_without_access(isolated, permis
 
 def test_manual_lists_the_commands_that_do_not_use_the_hub():
     section = PAGE.read_text().partition("## Command availability")[2].partition("\n## ")[0]
-    assert {*targets.LOCAL_ONLY, *targets.STANDALONE} <= set(re.findall("`(.+?)`", section))
+    assert {*declared.LOCAL_ONLY, *declared.STANDALONE} <= set(re.findall("`(.+?)`", section))
 
 
 def test_settings_are_never_loaded_with_a_hub():
