@@ -90,7 +90,7 @@ def size(low: int, high: int = 1 << 50) -> Callable[[str], int]:
         found = parse_size(value)
         if found is None or not low <= found <= high:
             raise ValueError(
-                f"must be a size from {format_size(low)} to {format_size(high)} {describe_size()}"
+                f"must be a size from {format_size(low)} to {format_size(high)}, {describe_size()}"
             )
         return found
 

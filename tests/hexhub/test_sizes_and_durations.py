@@ -132,6 +132,7 @@ RELEASED = [
 """What 0.8.0 accepts."""
 SHARED = [
     (SIZES, {"20G": 20 * G, "1.5 GiB": 1536 * M, "20Gi": 20 * G, "0.5t": 512 * G}),
+    (SIZES, {"1.1G": 11 * G // 10}),
     (settings("mirror_quota s3_cache_size replica_cache_size"), {"2T": 2 * T}),
     (MILLISECONDS, {"60s": 60_000, "1m": 60_000, "250ms": 250, "1.1 s": 1100}),
     (

@@ -61,7 +61,7 @@ def describe_range(name: str) -> str:
     """Return the values that a field of the form accepts."""
     least, greatest = BOUNDS[name]
     if name == "quota":
-        return f"a size up to {greatest >> 30}G {describe_size()}"
+        return f"a size up to {greatest >> 30}G, {describe_size()}"
     if name in DURATIONS:
         return f"{least:,} to {greatest:,} {describe_duration('ms', bare='ms')}"
     return f"{least:,} to {greatest:,}"
