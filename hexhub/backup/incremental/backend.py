@@ -89,12 +89,6 @@ class Backend(ABC):
         """The key or path of the blob with this checksum in hex."""
         return self._key_of(f"{BLOBS}{name[:3]}/{name}{self._suffix}")
 
-    async def _at_stored_generation(self, checksum: bytes) -> Self:
-        generations = [key.generation async for key in self.blob_keys(checksum)]
-        if not generations:
-            raise NotFound
-        return self.at_generation(max(generations))
-
     async def _read_json(self, name: str, kind: type[T]) -> T | None:
         data = await self._read_key(self._key_of(name), SMALL_MAX)
         try:

@@ -56,7 +56,10 @@ class BackupBucket(S3Storage, Backend):
     async def open(self, checksum: bytes) -> S3Blob:
         with suppress(NotFound):
             return await super().open(checksum)
-        return await S3Storage.open(await self._at_stored_generation(checksum), checksum)
+        generations = [key.generation async for key in self.blob_keys(checksum)]
+        if not generations:
+            raise NotFound
+        return await S3Storage.open(self.at_generation(max(generations)), checksum)
 
     async def _names_in(self, folder: str) -> list[str]:
         prefix = self._key_of(folder)

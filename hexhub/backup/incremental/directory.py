@@ -28,6 +28,7 @@ from hexhub.storage.local import CHUNK
 
 PRUNING_ROOM = 1 << 20
 """Blobs leave this much free, because deleting one begins with writing a tombstone."""
+GROUPS_PER_CALL = 16
 _TEMPORARY = re.compile(rf"[0-9a-f]{{32}}\{PART}")
 _GROUP = re.compile(r"[0-9a-f]{3}")
 
@@ -44,24 +45,33 @@ class BackupDirectory(Backend):
 
     async def blob_keys(self, checksum: bytes | None = None) -> AsyncGenerator[BlobKey]:
         groups = [checksum.hex()[:3]] if checksum else await self._names_in(BLOBS)
-        for group in filter(_GROUP.fullmatch, groups):
-            for name in await self._names_in(BLOBS + group):
-                key = BlobKey.parse(f"{group}/{name}")
-                if key and checksum in (None, key.checksum):
-                    yield key
+        for start in range(0, len(groups), GROUPS_PER_CALL):
+            batch = groups[start : start + GROUPS_PER_CALL]
+            for key in await run_in_thread(self._list_keys, batch, checksum):
+                yield key
+
+    def _list_keys(self, groups: list[str], checksum: bytes | None) -> list[BlobKey]:
+        keys = (
+            BlobKey.parse(f"{group}/{name}")
+            for group in filter(_GROUP.fullmatch, groups)
+            for name in catalog.list_names(self._blobs / group)
+            if checksum is None or name.startswith(checksum.hex())
+        )
+        return list(filter(None, keys))
 
     async def open(self, checksum: bytes) -> _FileBlob:
+        return await run_in_thread(self._open, checksum)
+
+    def _open(self, checksum: bytes) -> _FileBlob:
+        if not (keys := self._list_keys([checksum.hex()[:3]], checksum)):
+            raise NotFound
         # The newest generation is the one that a backup has checked or replaced.
-        stored = await self._at_stored_generation(checksum)
-        path = Path(stored.locate_blob(checksum.hex()))
+        path = Path(self.at_generation(max(keys).generation).locate_blob(checksum.hex()))
         with _reading(path):
-            return _FileBlob(path, (await run_in_thread(path.stat)).st_size, checksum)
+            return _FileBlob(path, path.stat().st_size, checksum)
 
     async def verify(self, checksum: bytes) -> int:
-        blob = await self.open(checksum)
-        async for _ in blob.chunks(0, blob.size):
-            pass
-        return blob.size
+        return await run_in_thread(lambda: sum(map(len, self._open(checksum).pieces())))
 
     async def upload(self, spooled: Spooled) -> None:
         def copy() -> None:
@@ -142,20 +152,21 @@ class _FileBlob:
         self.size = size
 
     async def read(self) -> bytes:
-        return b"".join([chunk async for chunk in self.chunks(0, self.size)])
+        return await run_in_thread(b"".join, self.pieces())
 
     async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
         assert (start, end) == (0, self.size), "only a whole blob can be verified"
+        read_next = partial(next, self.pieces(), b"")
+        while chunk := await run_in_thread(read_next):
+            yield chunk
+
+    def pieces(self) -> Iterator[bytes]:
+        """Read the file, which blocks. The end of a corrupt one raises Damaged."""
         digest = hashlib.sha256()
-
-        def read(offset: int) -> bytes:
-            with _reading(self._file), self._file.open("rb") as file:
-                file.seek(offset)
-                digest.update(chunk := file.read(min(CHUNK, end - offset)))
-            return chunk
-
-        for offset in range(start, end, CHUNK):
-            yield await run_in_thread(read, offset)
+        with _reading(self._file), self._file.open("rb") as file:
+            while piece := file.read(CHUNK):
+                digest.update(piece)
+                yield piece
         if digest.digest() != self._checksum:
             raise Damaged(f"{self._file} does not match its checksum")
 
