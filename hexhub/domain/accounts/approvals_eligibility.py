@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.core import change_notices
+from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.schema import (
     Membership,
@@ -47,6 +49,30 @@ def still_valid(
     """Filter recorded approvals down to the users who could approve now."""
     eligible = approvers(view, repository, package)
     return tuple(name for name in usernames if name in eligible)
+
+
+def warn_of_lockout(tx: Transaction, repository: str, package: str = "") -> None:
+    """Warn if this change leaves too few approvers for their own releases."""
+    change_notices.add(
+        tx, Lookup(NoticeKind.APPROVAL_LOCKOUT, _find_lockout, (repository, package))
+    )
+
+
+def _find_lockout(view: View, repository: str, package: str) -> Iterator[ChangeNotice]:
+    organization = governing_organization(view, repository, package) or repository
+    rules = (view.get(PublishingRules, *key) for key in ((organization, ""), (repository, package)))
+    required = max(row.approvals if row else 0 for row in rules)
+    if required and len(eligible := approvers(view, repository, package)) <= required:
+        title = f"{repository}/{package}" if package else repository
+        names = ", ".join(sorted(eligible))
+        yield ChangeNotice(
+            NoticeKind.APPROVAL_LOCKOUT,
+            f"Releases of {title} need {required} approval{'s' * (required > 1)}. "
+            f"Eligible approvers: {names or 'none'}. Users cannot approve their own releases, "
+            f"and lowering the requirement takes {required + 1} approvers.",
+            "Add another administrator or full owner. Otherwise, only the hub's operator "
+            "can approve their releases or lower the requirement, using the CLI.",
+        )
 
 
 def cancel(tx: Transaction, username: str, organization: str | None = None) -> list[StagedRelease]:

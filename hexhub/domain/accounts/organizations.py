@@ -8,7 +8,14 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import credentials, managed_members, memberships, offboarding, users
+from hexhub.domain.accounts import (
+    approvals_eligibility,
+    credentials,
+    managed_members,
+    memberships,
+    offboarding,
+    users,
+)
 from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
@@ -180,11 +187,19 @@ def _role_problem(role: object) -> str | None:
 
 
 def set_role(
-    tx: Transaction, origin: Origin, name: str, who: str, role: object, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    name: str,
+    who: str,
+    role: object,
+    now: datetime,
+    *,
+    can_undo: bool = False,
 ) -> Membership:
     """Change a member's manually assigned role. Raises NotFound, Invalid.
 
     As on hex.pm, the last administrator's role cannot be changed. Group-based roles are unaffected.
+    `can_undo` means that the caller acts as a hub administrator, and does not need the role.
     """
     organization, user = find(tx, name), users.find_public(tx, who)
     member = tx.get(Membership, name, user.username)
@@ -200,6 +215,12 @@ def set_role(
     changed = msgspec.structs.replace(member, role=str(effective))
     tx.mark_revocation()
     managed_members.warn_of_role_change(tx, name, user.username)
+    if member.role == "admin" != changed.role:
+        approvals_eligibility.warn_of_lockout(tx, name)
+        if user.username == origin.actor.name and not (can_undo or origin.operator):
+            text = f"You will no longer administer {name}."
+            step = "Only another administrator can restore your role."
+            change_notices.add(tx, ChangeNotice(NoticeKind.SELF_DEMOTION, text, step))
     if changed != member:
         audit_membership(
             tx, origin, "organization.member.role", organization, user, changed.role, now
@@ -249,6 +270,8 @@ def remove_member(
         return _report_non_member(tx, name, who)
     managed_members.warn_of_removal(tx, name, user.username)
     member = tx.get(Membership, name, user.username)
+    if member is not None and member.role == "admin" and not _admin_by_group(tx, member):
+        approvals_eligibility.warn_of_lockout(tx, name)
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
         return offboarding.OffboardingReport(

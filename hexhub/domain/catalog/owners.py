@@ -6,12 +6,19 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import organizations, orphaned_packages, permissions, users
+from hexhub.domain.accounts import (
+    approvals_eligibility,
+    organizations,
+    orphaned_packages,
+    permissions,
+    users,
+)
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages, publishing_rules
-from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import PUBLIC, Organization, Owner, Package, User
@@ -87,6 +94,12 @@ def put(
     owner = Owner(repository=repository, package=name, username=username, level=wanted)
     tx.mark_revocation()
     tx.put(owner)
+    if current and wanted != FULL and _depends_on_ownership(tx, current):
+        approvals_eligibility.warn_of_lockout(tx, repository, name)
+        if username == origin.actor.name and not origin.operator:
+            text = f"You will no longer manage the owners and settings of {name}."
+            step = "Only another full owner can restore your level."
+            change_notices.add(tx, ChangeNotice(NoticeKind.SELF_DEMOTION, text, step))
     action = "owner.transfer" if transfer else "owner.add"
     _audit(tx, origin, action, package, owner, former, now)
     if tell and (current is None or transfer):
@@ -168,10 +181,18 @@ def remove(
         raise Invalid({"username": problem})
     former = _leave_organization(tx, origin, package, [owner], now)
     tx.delete(owner)
+    if _depends_on_ownership(tx, owner):
+        approvals_eligibility.warn_of_lockout(tx, repository, name)
     _audit(tx, origin, "owner.remove", package, owner, former, now)
     if tell:
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_removed", owner, now)
+
+
+def _depends_on_ownership(view: View, owner: Owner) -> bool:
+    """Whether this is a full owner who does not also administer the package's organization."""
+    where = governing_organization(view, owner.repository, owner.package) or owner.repository
+    return owner.level == FULL and organizations.role_of(view, where, owner.username) != "admin"
 
 
 def removal_problem(owner: Owner, owners: Iterable[Owner]) -> str | None:

@@ -9,7 +9,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, pending_members, permissions
-from hexhub.domain.accounts.approvals_eligibility import approvers, still_valid
+from hexhub.domain.accounts.approvals_eligibility import approvers, still_valid, warn_of_lockout
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
@@ -177,6 +177,10 @@ def change(
         changed = _with_approvals(tx, changed, origin, int(str(wanted)))
     if changed.approvals > rules.approvals:
         cluster_version.require_after_first_release(tx, "release approvals")
+        # hub.yaml may precede the package, and the accounts of its administrators.
+        has_spare = expected and possible_approvers(tx, repository, package) > changed.approvals
+        if not (pending or has_spare):
+            warn_of_lockout(tx, repository, package)
     if changed.secret_scan == "block" != rules.secret_scan:
         cluster_version.require_after_first_release(tx, "secret blocking")
     if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):

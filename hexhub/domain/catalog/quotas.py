@@ -12,8 +12,9 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.core import audit
+from hexhub.domain.core import audit, change_notices
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import PUBLIC, Package, Quota, Release
 
@@ -56,6 +57,9 @@ def put(
         updated_at=now,
     )
     tx.put(quota)
+    if quota.bytes and quota.bytes <= used_bytes:  # a limit of 0 is deliberate
+        text = f"{repository} has already used up this quota. New releases will be rejected."
+        change_notices.add(tx, ChangeNotice(NoticeKind.EXHAUSTED_QUOTA, text))
     _record(tx, origin, "quota.set", quota, now)
     return quota
 

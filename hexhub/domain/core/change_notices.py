@@ -7,7 +7,7 @@ A notice belongs to one run of a transaction, so a retried, refused or previewed
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -26,9 +26,12 @@ RECORDS_MAX = 200
 class NoticeKind(Enum):
     """The subject of a notice."""
 
+    APPROVAL_LOCKOUT = auto()
     BROADER_PUBLISHER = auto()
     CANCELED_INVITATION = auto()
     ENDED_SESSIONS = auto()
+    EXHAUSTED_QUOTA = auto()
+    LAST_PUBLISHER = auto()
     LITERAL_CLAIM = auto()
     MANAGED_ITEM = auto()
     OMITTED = auto()
@@ -37,9 +40,19 @@ class NoticeKind(Enum):
     REMAINING_OWNERSHIP = auto()
     REMAINING_SUSPENSION = auto()
     RENAMED_KEY = auto()
+    SELF_DEMOTION = auto()
     SIMILAR_KEY = auto()
     TOO_FEW_APPROVERS = auto()
     UNMANAGED_ITEM = auto()
+    WITHHELD_PACKAGE = auto()
+
+
+LOCKOUTS = (
+    NoticeKind.APPROVAL_LOCKOUT,
+    NoticeKind.EXHAUSTED_QUOTA,
+    NoticeKind.LAST_PUBLISHER,
+    NoticeKind.SELF_DEMOTION,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +78,9 @@ class Lookup:
     """Finds notices after the commit, so that its reads cause no conflict and have no size limit."""
 
     kind: NoticeKind
-    find: Callable[[View], Iterable[ChangeNotice]]
+    find: Callable[..., Iterable[ChangeNotice]]
+    args: tuple[Hashable, ...] = ()
+    """Passed after the view. Equal lookups run once, however many items an apply changes."""
 
 
 @dataclass(slots=True)
@@ -124,7 +139,15 @@ def resolve(view: View, entries: Iterable[ChangeNotice | Lookup]) -> list[Change
     """Run the lookups, and return each notice once, with the warnings first."""
     found = (
         notice
-        for entry in entries
-        for notice in (entry.find(view) if isinstance(entry, Lookup) else (entry,))
+        for entry in dict.fromkeys(entries)
+        for notice in (entry.find(view, *entry.args) if isinstance(entry, Lookup) else (entry,))
     )
     return sorted(dict.fromkeys(found), key=lambda notice: notice.level != "warning")
+
+
+def preview_lockouts(tx: Transaction) -> list[ChangeNotice]:
+    """Return the lockouts that a commit would cause. The lookups read `tx`, so discard it."""
+    calls = (each for each in tx.commit_callbacks if isinstance(each, partial))
+    entries = (each.args[0] for each in calls if each.func is _deliver)
+    notices = (each for each in entries if not isinstance(each, AuditRecord))
+    return resolve(tx, (each for each in notices if each.kind in LOCKOUTS))

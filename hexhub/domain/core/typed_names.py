@@ -85,7 +85,7 @@ def with_suggestions(message: str, suggestions: Sequence[object]) -> str:
     return f"{message.rstrip('.')}. Did you mean {' or '.join(map(str, suggestions))}?"
 
 
-def abbreviate(names: Sequence[str]) -> str:
+def abbreviate(names: Sequence[str], shown: int = SUGGESTIONS_MAX) -> str:
     """List the first few names, and count the others."""
-    more = len(names) - SUGGESTIONS_MAX
-    return ", ".join(names[:SUGGESTIONS_MAX]) + (f" and {more} more" if more > 0 else "")
+    more = len(names) - shown
+    return ", ".join(names[:shown]) + (f" and {more} more" if more > 0 else "")

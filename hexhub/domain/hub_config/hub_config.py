@@ -17,8 +17,9 @@ import msgspec
 
 from cluster import Record, Transaction, View
 from hexhub.domain.accounts import memberships
-from hexhub.domain.core import validation
+from hexhub.domain.core import change_notices, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.hub_config import config_items, steps, upstream_items, webhooks_items
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, KINDS, REMOVED_ISSUER, Name, Parts
@@ -54,12 +55,15 @@ class TooManyChanges(Invalid):
 
 
 class PlanRollback(Exception):
-    """Rolls back a dry-run transaction, and carries its steps and the changes that they made."""
+    """Rolls back a dry-run transaction, and carries its steps, changes and lockouts."""
 
-    def __init__(self, steps: list[Step], changes: list[Change]) -> None:
+    def __init__(
+        self, steps: list[Step], changes: list[Change], lockouts: list[ChangeNotice]
+    ) -> None:
         super().__init__()
         self.steps = steps
         self.changes = changes
+        self.lockouts = lockouts
 
 
 def version(file: HubFile) -> str:
@@ -279,7 +283,7 @@ def dry_run(
             changes.append(change)
         if len(changes) > most:
             raise TooManyChanges(most)
-    raise PlanRollback(planned, changes)
+    raise PlanRollback(planned, changes, change_notices.preview_lockouts(tx))
 
 
 def _run(

@@ -13,7 +13,7 @@ Groups belong to the provider that reported them, and count until the user links
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import islice
 
@@ -29,9 +29,10 @@ from hexhub.domain.accounts import (
     users,
 )
 from hexhub.domain.accounts.memberships import HUB, ROLES
-from hexhub.domain.core import audit, audit_params, scim_token, validation
+from hexhub.domain.core import audit, audit_params, change_notices, scim_token, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
+from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.sso import providers, removed_groups
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.text.control_characters import has_controls
@@ -143,7 +144,20 @@ def remove(
     for row in rows:
         tx.delete(row)
         _audit(tx, origin, "group.unmap", row, now)
+        own = tx.get(GroupRole, HUB, origin.actor.name or "") if row.organization == HUB else None
+        if own and not own.by_hand and own.groups == (row.group,):
+            args = (own.username, row.group)
+            change_notices.add(tx, Lookup(NoticeKind.SELF_DEMOTION, _find_lockout, args))
     return rows
+
+
+def _find_lockout(view: View, username: str, group: str) -> Iterator[ChangeNotice]:
+    if HUB not in derive_roles(view, username, None):  # an apply may have mapped another group
+        yield ChangeNotice(
+            NoticeKind.SELF_DEMOTION,
+            f"You administer this hub only through the group {group}. "
+            "Without this mapping, you lose access to the administration pages and the admin API.",
+        )
 
 
 def apply(

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.domain.accounts import grants
+from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import change_notices, managed_items
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.trusted_publishing import ci_claims, config_values
@@ -26,9 +27,22 @@ def report_addition(tx: Transaction, row: Publisher) -> None:
 
 
 def report_removal(tx: Transaction, row: Publisher) -> None:
-    """Warn if the next apply would restore the publisher."""
+    """Warn if the next apply would restore the publisher, or if publishing needs it."""
+    package = (row.repository, row.package)
+    change_notices.add(tx, Lookup(NoticeKind.LAST_PUBLISHER, _find_lockout, package))
     if managed_items.get_managed(tx, "publisher", config_values.name_of(row)):
         change_notices.add(tx, managed_items.removal_notice("this publisher"))
+
+
+def _find_lockout(view: View, repository: str, package: str) -> Iterator[ChangeNotice]:
+    is_required = publishing_rules.trusted_only(view, repository, package)
+    if is_required and not any(view.scan(Publisher, repository, package)):
+        yield ChangeNotice(
+            NoticeKind.LAST_PUBLISHER,
+            f"{repository}/{package} accepts releases only from trusted publishers, "
+            "and this is the last one.",
+            "Publishing will fail until you add a publisher or allow owners to publish.",
+        )
 
 
 def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:

@@ -67,7 +67,12 @@ async def apply(
     request = _Request(hub, origin, wanted, now, prune, first, digest)
     withheld = await _withheld(hub, wanted, prune)
     with change_notices.collecting(asyncio.current_task) as collected:
-        found = (await request.dry_run()).changes if plan else await request.apply()
+        if plan:
+            planned = await request.dry_run()
+            found = planned.changes
+            collected.entries += planned.lockouts
+        else:
+            found = await request.apply()
     changes = [
         replace(each, withholds=tuple(withheld.get((each.kind, each.name), ()))) for each in found
     ]

@@ -221,17 +221,20 @@ async def create_organization(call: Call) -> StreamResponse:
 async def put_member(call: Call) -> StreamResponse:
     """Add a member, change a role, or remove a member (`role` is empty)."""
     name, who, role = call.path["name"], form_text(call, "who"), form_text(call, "role")
-    lockouts.check_member_role(call, name, who, role, can_undo=True)
     store, origin, now = call.hub.store, call.origin, call.now
     with store.view() as view:
         there = who in organizations.members(view, name)
     try:
         if not role:
-            report = await store.transact(organizations.remove_member, origin, name, who, now)
+            report = await lockouts.transact(
+                call, organizations.remove_member, origin, name, who, now
+            )
             if report.not_removed:
                 return _render_organizations(call, error_message=report.not_removed)
         elif there:
-            member = await store.transact(organizations.set_role, origin, name, who, role, now)
+            member = await lockouts.transact(
+                call, organizations.set_role, origin, name, who, role, now, can_undo=True
+            )
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return _render_organizations(call, error_message=advice)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
@@ -15,8 +17,11 @@ from hexhub.sites.shared.configuration import name_changes
 from hexhub.sites.web.admin import pipeline, quotas
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
+from hexhub.sites.web.common.formatting import pluralize
 
 routes = Routes(pipeline.administration)
+
+NAMES_SHOWN = 20
 
 
 @routes.get("/names", allow=pipeline.READ_ACCESS)
@@ -42,6 +47,17 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
         )
 
 
+def _confirm_withheld(call: Call, names: Sequence[str]) -> None:
+    """A transaction cannot preview this, because it depends on the node's cache."""
+    notice = ChangeNotice(
+        NoticeKind.WITHHELD_PACKAGE,
+        f"This withholds {pluralize(len(names), 'upstream package')} that this hub has served: "
+        f"{abbreviate(names, NAMES_SHOWN)}.",
+        "Builds that depend on a withheld package fail, even with a lock file.",
+    )
+    lockouts.confirm(call, [notice] if names else [])
+
+
 @routes.post("/names/allow", allow=pipeline.WRITE_ACCESS)
 async def allow(call: Call) -> StreamResponse:
     """Add an exception for a conflicting name and select the package to serve."""
@@ -51,9 +67,7 @@ async def allow(call: Call) -> StreamResponse:
         with hub.store.view() as view:
             upstream_names.check_exception(view, repository, name, wins or "own")
         wins = wins or await name_changes.default_winner(hub, repository, name)
-        lockouts.check_withheld(
-            call, name_changes.withheld_by_exception(hub, repository, name, wins)
-        )
+        _confirm_withheld(call, name_changes.withheld_by_exception(hub, repository, name, wins))
         await hub.store.transact(
             upstream_names.allow, call.origin, repository, name, wins, call.now
         )
@@ -68,7 +82,7 @@ async def allow(call: Call) -> StreamResponse:
 async def disallow(call: Call) -> StreamResponse:
     """Remove the exception for a conflicting name."""
     repository, name = form_text(call, "repository"), form_text(call, "name")
-    lockouts.check_withheld(call, name_changes.withheld_by_removal(call.hub, repository, name))
+    _confirm_withheld(call, name_changes.withheld_by_removal(call.hub, repository, name))
     await call.hub.store.transact(upstream_names.disallow, call.origin, repository, name, call.now)
     return pages.redirect("/admin/names")
 
@@ -78,7 +92,7 @@ async def reserve(call: Call) -> StreamResponse:
     """Reserve names by a pattern."""
     try:
         pattern = upstream_names.parse_pattern(form_text(call, "pattern"))
-        lockouts.check_withheld(call, await name_changes.withheld_by_reservation(call.hub, pattern))
+        _confirm_withheld(call, await name_changes.withheld_by_reservation(call.hub, pattern))
         await call.hub.store.transact(upstream_names.reserve, call.origin, pattern, call.now)
     except Invalid as error:
         return _names(call, form_errors.field_messages(error.errors))

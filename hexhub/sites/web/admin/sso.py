@@ -141,9 +141,8 @@ async def add_mapping(call: Call) -> StreamResponse:
 async def remove_mapping(call: Call) -> StreamResponse:
     """Remove a group mapping and revoke the role from its members immediately."""
     store, given = call.hub.store, group_roles.parse(form_text(call, "right"))
-    lockouts.check_group_removal(call, form_text(call, "group"), given[0])
     group = form_text(call, "group")
-    removed = await store.transact(group_roles.remove, call.origin, group, given, call.now)
+    removed = await lockouts.transact(call, group_roles.remove, call.origin, group, given, call.now)
     await apply_removal(store, removed, call.now)
     return pages.redirect(ADDRESS)
 

@@ -263,20 +263,18 @@ async def change_member(call: Call) -> StreamResponse:
     """
     who, role = call.path["who"], form_text(call, "role")
     found = _require_member(call) if who == call.actor.name and not role else _require_admin(call)
-    lockouts.check_member_role(call, found.name, who, role)
-    store = call.hub.store
     left: list[str] = []
     try:
         if role:
-            member = await store.transact(
-                organizations.set_role, call.origin, found.name, who, role, call.now
+            member = await lockouts.transact(
+                call, organizations.set_role, call.origin, found.name, who, role, call.now
             )
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return await _page(call, tab="members", error_message=advice)
         else:
-            report = await store.transact(
-                organizations.remove_member, call.origin, found.name, who, call.now
+            report = await lockouts.transact(
+                call, organizations.remove_member, call.origin, found.name, who, call.now
             )
             if report.not_removed:
                 return await _page(call, tab="members", error_message=report.not_removed)

@@ -96,10 +96,9 @@ async def change(call: Call) -> StreamResponse:
         )
     if "require_ci_mapping" in call.body:
         given["require_ci_mapping"] = form_text(call, "require_ci_mapping") == "true"
-    lockouts.check_approvals(call, found.name, "", given["approvals"])
     try:
-        rules = await call.hub.store.transact(
-            publishing_rules.change, call.origin, found.name, "", given, call.now
+        rules = await lockouts.transact(
+            call, publishing_rules.change, call.origin, found.name, "", given, call.now
         )
     except Invalid as error:
         return await _page(call, found, errors=form_errors.field_messages(error.errors), status=422)

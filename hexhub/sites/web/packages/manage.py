@@ -92,9 +92,8 @@ async def add_owner(call: Call) -> None:
     """Add an owner, or change a level."""
     who, level = form_text(call, "who"), form_text(call, "level") or None
     _require_account(call, who)
-    lockouts.check_owner_level(call, *_package_key(call), who.lower(), level or "full")
-    await call.hub.store.transact(
-        owners.put, call.origin, *_package_key(call), who, level, transfer=False, now=call.now
+    await lockouts.transact(
+        call, owners.put, call.origin, *_package_key(call), who, level, transfer=False, now=call.now
     )
 
 
@@ -102,9 +101,8 @@ async def add_owner(call: Call) -> None:
 @_form_handler()
 async def remove_owner(call: Call) -> None:
     """Remove an owner."""
-    lockouts.check_owner_level(call, *_package_key(call), form_text(call, "who"), "")
-    await call.hub.store.transact(
-        owners.remove, call.origin, *_package_key(call), form_text(call, "who"), call.now
+    await lockouts.transact(
+        call, owners.remove, call.origin, *_package_key(call), form_text(call, "who"), call.now
     )
 
 
@@ -119,9 +117,8 @@ async def add_publisher(call: Call) -> None:
 @_form_handler()
 async def remove_publisher(call: Call) -> None:
     """Remove a trusted publisher."""
-    lockouts.check_publisher_removal(call, *_package_key(call), form_text(call, "id"))
-    await call.hub.store.transact(
-        publishers.remove, call.origin, *_package_key(call), form_text(call, "id"), call.now
+    await lockouts.transact(
+        call, publishers.remove, call.origin, *_package_key(call), form_text(call, "id"), call.now
     )
 
 
@@ -130,9 +127,8 @@ async def remove_publisher(call: Call) -> None:
 async def approvals(call: Call) -> str:
     """Set the number of required approvals, or vote to lower it."""
     given = {"approvals": publishing_rules.parse_approvals(form_text(call, "approvals"))}
-    lockouts.check_approvals(call, *_package_key(call), given["approvals"])
-    rules = await call.hub.store.transact(
-        publishing_rules.change, call.origin, *_package_key(call), given, call.now
+    rules = await lockouts.transact(
+        call, publishing_rules.change, call.origin, *_package_key(call), given, call.now
     )
     return pending_approvals.confirmation(rules)
 
