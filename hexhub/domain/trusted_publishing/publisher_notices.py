@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
@@ -16,11 +17,16 @@ from hexhub.schema import Publisher
 if TYPE_CHECKING:
     from cluster import Transaction, View
 
+REF_PATTERN = re.compile(r"[\s*?\[,]")
+
 
 def report_addition(tx: Transaction, row: Publisher) -> None:
     """Warn about an intended wildcard, and about publishers that bypass the new restrictions."""
     if any("*" in value for value in row.claims.values()):
         text = "A claim matches only its exact value: `*` is not a wildcard."
+        change_notices.add(tx, ChangeNotice(NoticeKind.LITERAL_CLAIM, text))
+    elif REF_PATTERN.search(row.claims.get("ref", "")):
+        text = "The claim `ref` matches one branch or tag, not a pattern or a list."
         change_notices.add(tx, ChangeNotice(NoticeKind.LITERAL_CLAIM, text))
     # After the commit, because an apply removes the publisher that this one replaces.
     change_notices.add(tx, Lookup(NoticeKind.BROADER_PUBLISHER, partial(_find_broader, added=row)))

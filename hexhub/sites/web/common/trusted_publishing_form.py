@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
+from hexhub.domain.trusted_publishing.publisher_notices import REF_PATTERN
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.schema import Issuer, Publisher
@@ -53,7 +53,7 @@ def _claims(call: Call, issuer: str) -> dict[str, str]:
     claims = {claim: form_text(call, "sources")}
     if not (branch := form_text(call, "branch").strip().removeprefix("refs/heads/")):
         return claims
-    if re.search(r"[\s*?\[,]|^refs/", branch):
+    if REF_PATTERN.search(branch) or branch.startswith("refs/"):
         raise Invalid({"branch": "enter one branch, not a pattern or a tag"})
     if kind == "gitlab":  # its `ref` is the same for a tag of that name
         return claims | {"ref": branch, "ref_type": "branch"}
