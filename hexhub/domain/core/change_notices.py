@@ -34,12 +34,15 @@ class NoticeKind(Enum):
     LAST_PUBLISHER = auto()
     LITERAL_CLAIM = auto()
     MANAGED_ITEM = auto()
+    MISSING_DEPENDENCY = auto()
     OMITTED = auto()
     ORPHANED_PACKAGE = auto()
     REMAINING_GRANT = auto()
     REMAINING_OWNERSHIP = auto()
     REMAINING_SUSPENSION = auto()
+    REMOVED_NAME = auto()
     RENAMED_KEY = auto()
+    RULE_EFFECT = auto()
     SELF_DEMOTION = auto()
     SIMILAR_KEY = auto()
     TOO_FEW_APPROVERS = auto()
@@ -99,6 +102,12 @@ _collector: ContextVar[Collector | None] = ContextVar("change_notices", default=
 def add(tx: Transaction, entry: ChangeNotice | Lookup) -> None:
     """Deliver a notice to the caller if this run of the transaction commits."""
     tx.after_commit(partial(_deliver, entry))
+
+
+def warn(kind: NoticeKind, *texts: str) -> None:
+    """Deliver warnings after a commit, if they depend on more than one transaction can read."""
+    for text in texts:
+        _deliver(ChangeNotice(kind, text))
 
 
 def track(tx: Transaction, record: AuditRecord) -> None:

@@ -13,8 +13,9 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, validation
+from hexhub.domain.core import audit, change_notices, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Invalid, NotFound
@@ -25,6 +26,7 @@ from hexhub.schema import (
     FormerName,
     Organization,
     Package,
+    Removed,
     ReservedName,
 )
 
@@ -230,6 +232,9 @@ def allow(
     if former is not None and former.state == SERVED:  # the exception decides from now on
         tx.put(msgspec.structs.replace(former, state=WITHHELD))
     _renew_date(tx, name, now)
+    if tx.get(Removed, repository, name, "") is not None:
+        text = f"{repository}/{name} was removed, so it can never be published again."
+        change_notices.add(tx, ChangeNotice(NoticeKind.REMOVED_NAME, text))
     _record(tx, origin, "name.allow", now, name=name, repository=repository, wins=wins)
     return row
 

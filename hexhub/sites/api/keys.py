@@ -83,10 +83,10 @@ async def create(call: Call) -> StreamResponse:
     )
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor, secret)
-    if warnings := await key_warnings.missing_dependencies(hub, key):
-        value["warnings"] = warnings
-    # The response has a renamed key's name. Hex would print the note, and scripts read its output.
-    await request_notices.take(call)
+    await key_warnings.warn_of_missing_dependencies(hub, key)
+    # Hex would print a header, and scripts read its output. The body has a renamed key's name.
+    notices = await request_notices.take(call)
+    request_notices.add_to_body(value, [each for each in notices if each.level == "warning"])
     location = str(value["url"]).removeprefix(hub.url)
     return responses.resource(call, value, status=201, location=location)
 

@@ -22,7 +22,7 @@ EXCEPTIONS = {
     "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
     "client_setup.py _sample_packages": "names public packages to a caller who may fetch them",
     "repo.py policy": "reads a policy, which has its own visibility",
-    "shared/accounts/key_warnings.py missing_dependencies": "follows a key that the caller could grant",
+    "shared/accounts/key_warnings.py warn_of_missing_dependencies": "follows a key that the caller could grant",
     "shared/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",
     "shared/configuration/apply_warnings.py _review_packages": "only hub administrators apply",
     "shared/configuration/advisory_effects.py _affected_releases": "only hub administrators import",

@@ -233,9 +233,9 @@ async def create_key(
         hub.secret_hash(secret),
         call.now,
     )
-    warnings = await key_warnings.missing_dependencies(hub, key)
+    await key_warnings.warn_of_missing_dependencies(hub, key)
     with hub.store.view() as view:
-        return {"key": _key(view, key), "secret": secret, "warnings": warnings}
+        return {"key": _key(view, key), "secret": secret, "warnings": []}
 
 
 def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
@@ -321,9 +321,9 @@ async def change_permissions(
     key = await hub.store.transact(
         change, operator_origin(call), owner, call.path["name"], permission, call.now
     )
-    warnings = await key_warnings.missing_dependencies(hub, key)
+    await key_warnings.warn_of_missing_dependencies(hub, key)
     with hub.store.view() as view:
-        return {"key": _key(view, key), "warnings": warnings}
+        return {"key": _key(view, key), "warnings": []}
 
 
 @routes.get("/keys/narrowed", allow=READ)

@@ -7,6 +7,8 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
+from hexhub.domain.core import change_notices
+from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.sso import group_roles, identities, providers, stale_access, unattributed_groups
 from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
@@ -88,18 +90,18 @@ async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
     if not await _removes_last_administrator(call, linked):
         await _revoke(call, linked)
     administrators = [each.username for each in found if "admin" in each.roles]
-    warnings = []
     find = identities.list_suspended_without_link
     if new_provider and (names := await table_scans.read_in_thread(store, find, settings.issuer)):
-        warnings.append(
+        change_notices.warn(
+            NoticeKind.REMAINING_SUSPENSION,
             f"Deactivate these suspended users at the new provider: {', '.join(names)}. "
-            "The hub recognizes them only by their email address."
+            "The hub recognizes them only by their email address.",
         )
     return {
         "issuer": settings.issuer,
         "from": decided,
         "administrators": administrators,
-        "warnings": warnings,
+        "warnings": [],
     }
 
 

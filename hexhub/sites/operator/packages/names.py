@@ -8,11 +8,13 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent
-from hexhub.domain.core.typed_names import Match
+from hexhub.domain.core import change_notices
+from hexhub.domain.core.change_notices import NoticeKind
+from hexhub.domain.core.typed_names import Match, with_suggestions
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, AllowedName, Removed, ReservedName
+from hexhub.schema import PUBLIC, AllowedName, ReservedName
 from hexhub.sites.operator.framework.paging import list_response
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
@@ -55,14 +57,11 @@ async def allow(call: Call, *, repository: str, name: str, wins: str | None) -> 
     hub = call.hub
     with hub.store.view() as view:
         upstream_names.check_exception(view, repository, name, "own" if wins is None else wins)
-        is_removed = view.get(Removed, repository, name, "") is not None
     wins = wins or await name_changes.default_winner(hub, repository, name)
     effects = {
         "withholds": name_changes.withheld_by_exception(hub, repository, name, wins),
         "overridden_by": name_changes.overriding(hub, repository, name) if wins == "own" else [],
-        "warnings": [f"{repository}/{name} was removed, so it can never be published again."]
-        if is_removed
-        else [],
+        "warnings": [],
     }
     row = await hub.store.transact(
         upstream_names.allow, operator_origin(call), repository, name, wins, call.now
@@ -129,7 +128,9 @@ async def reserve(call: Call, *, pattern: str) -> object:
     )
     # A reservation usually precedes its package, so only a near miss is worth a warning.
     if not withholds and (likely := [each for each in found.suggestions if each.is_mirrored]):
-        match.warn("The reservation withholds no cached package", likely)
+        match.suggestions += map(str, likely)
+        text = with_suggestions("The reservation withholds no cached package", likely)
+        change_notices.warn(NoticeKind.RULE_EFFECT, text)
     return {"pattern": pattern, "withholds": withholds} | asdict(match)
 
 

@@ -9,6 +9,8 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners
+from hexhub.domain.core import change_notices
+from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import NotFound
@@ -135,22 +137,25 @@ async def move(call: Call, *, to: str) -> object:
     moved = await hub.jobs.operations.run(
         package_moves.move, operator_origin(call), repository, name, to, call.now
     )
-    after, warnings = await hub.registry.filtered.blocked(to, name), []
+    after = await hub.registry.filtered.blocked(to, name)
     if served := [version for version in before if version not in after]:
         remedy = "Remove them" if to == PUBLIC else f"Add a rule for {to}"
-        warnings.append(
+        change_notices.warn(
+            NoticeKind.RULE_EFFECT,
             f"Versions that a rule of {repository} blocked are now served: {abbreviate(served)}. "
-            f"{remedy} to stop that."
+            f"{remedy} to stop that.",
         )
     if blocked := [version for version in after if version not in before]:
-        warnings.append(f"A rule of {to} now blocks these versions: {abbreviate(blocked)}.")
+        text = f"A rule of {to} now blocks these versions: {abbreviate(blocked)}."
+        change_notices.warn(NoticeKind.RULE_EFFECT, text)
     if kinds := moved.get("managed"):
-        warnings.append(
+        change_notices.warn(
+            NoticeKind.MANAGED_ITEM,
             f"hub.yaml manages items of this package ({', '.join(kinds)}). Move their entries "
             f"from {repository} to {to}. Until then, its protections remain but are unmanaged"
-            + (", and the next prune deletes its publishers." if "publisher" in kinds else ".")
+            + (", and the next prune deletes its publishers." if "publisher" in kinds else "."),
         )
-    return {"repository": to, "name": name, "warnings": warnings} | moved
+    return {"repository": to, "name": name, "warnings": []} | moved
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)

@@ -82,7 +82,7 @@ async def add(call: Call) -> object:
     rule = await call.hub.store.transact(
         release_rules.add, operator_origin(call), _build_rule(call, call.body)
     )
-    match, is_complete = await rule_effects.describe(call.hub, rule)
+    match, is_complete = await rule_effects.report(call.hub, rule)
     return _rule_json(rule) | asdict(match) | {"matched_all": is_complete}
 
 

@@ -7,7 +7,9 @@ from contextlib import suppress
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
+from hexhub.domain.core import change_notices
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Malformed
 from hexhub.formats.packages import version
@@ -15,14 +17,14 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Key, Release, Requirement
 
 
-async def missing_dependencies(hub: Hub, key: Key) -> list[str]:
-    """Return one warning for each dependency that the packages' latest releases need and lack.
+async def warn_of_missing_dependencies(hub: Hub, key: Key) -> None:
+    """Warn about each dependency that the packages' latest releases need and lack.
 
     They are never added automatically, because a publisher could then widen the key.
     """
     named = permissions.named_packages(Actor(key=key))
     pending: list[tuple[str, str, str | None]] = [(*package, None) for package in named]
-    covered, followed, warnings = set(named), set(), []
+    covered, followed = set(named), set()
     while pending:
         repository, name, requirement = pending.pop(0)
         releases = await hub.releases.get(repository, name)
@@ -34,10 +36,10 @@ async def missing_dependencies(hub: Hub, key: Key) -> list[str]:
             dependency = (needed.repository, needed.package)
             if needed.repository != PUBLIC and dependency not in covered:
                 covered.add(dependency)
-                warnings.append(await _describe(hub, repository, name, needed))
+                text = await _describe(hub, repository, name, needed)
+                change_notices.warn(NoticeKind.MISSING_DEPENDENCY, text)
             if needed.repository == repository:
                 pending.append((*dependency, needed.requirement))
-    return warnings
 
 
 def _select_release(newest_first: list[Release], requirement: str | None) -> Release | None:

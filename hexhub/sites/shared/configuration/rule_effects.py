@@ -9,7 +9,8 @@ from itertools import islice
 
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
-from hexhub.domain.core import cluster_version
+from hexhub.domain.core import change_notices, cluster_version
+from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
 from hexhub.domain.rules import precedence
 from hexhub.domain.rules.release_rules import Blocked, Verdict
@@ -32,8 +33,14 @@ EXEMPTED_MAX = 10
 """The number of packages whose dependencies are checked for one rule."""
 
 
-async def describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
-    """Return the known releases that a new rule blocks or allows, and whether that list is whole."""
+async def report(hub: Hub, rule: Rule) -> tuple[Match, bool]:
+    """Warn about a new rule. Returns the releases that it affects, and whether that list is whole."""
+    match, is_complete = await _describe(hub, rule)
+    change_notices.warn(NoticeKind.RULE_EFFECT, *match.warnings)
+    return Match(match.matched, match.suggestions), is_complete
+
+
+async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     (found,) = await _resolve(hub, [rule])
     match, targets = await _check(hub, rule, found, ()), _governed(found)
     warn_of_client_caches(hub, match, rule)

@@ -121,11 +121,11 @@ async def add_rule(call: Call) -> StreamResponse:
         await call.hub.store.transact(release_rules.add, call.origin, rule)
     except NotFound as error:
         return _rules(call, status=422, errors={"pattern": f"cannot be used: {error}"})
-    match, is_complete = await rule_effects.describe(call.hub, rule)
+    match, is_complete = await rule_effects.report(call.hub, rule)
     verb = "allows" if rule.kind in ALLOWING else "blocks"
     extent = "" if is_complete else "at least "
     effect = f" It {verb} {extent}{abbreviate(match.matched)}." if match.matched else ""
-    return pages.redirect("/admin/rules", message=f"Rule added.{effect}", warnings=match.warnings)
+    return pages.redirect("/admin/rules", message=f"Rule added.{effect}")
 
 
 async def _in_use(call: Call, repository: str) -> str:

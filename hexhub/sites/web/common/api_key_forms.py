@@ -62,9 +62,9 @@ def selected_packages(call: Call) -> list[str]:
 
 
 async def describe_created(call: Call, key: Key, secret: str) -> dict[str, object]:
-    """Return the values of the banner that shows a new key."""
-    warnings = await key_warnings.missing_dependencies(call.hub, key)
-    return {"name": key.name, "secret": secret, "warnings": warnings}
+    """Warn about a new key, and return the values of the banner that shows it."""
+    await key_warnings.warn_of_missing_dependencies(call.hub, key)
+    return {"name": key.name, "secret": secret}
 
 
 def usage_summary(view: View, owner: str, now: datetime) -> str:

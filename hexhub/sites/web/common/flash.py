@@ -68,19 +68,15 @@ def attach_default(call: Call, response: StreamResponse) -> None:
     pattern = call.route.pattern
     completed = response.status == 303 and not pattern.startswith(INTERMEDIATE_STEPS)
     if completed and COOKIE not in response.cookies:
-        attach(call, response, None)
+        attach(call, response, MESSAGES.get(pattern, DEFAULT))
 
 
-def attach(
-    call: Call, response: StreamResponse, message: str | None, warnings: Sequence[str] = ()
-) -> None:
-    """Show `message` once on the target of a redirect. None selects the route's default.
+def attach(call: Call, response: StreamResponse, message: str) -> None:
+    """Show `message` once on the target of a redirect.
 
     An empty message shows nothing. The layout shows each further line as a warning or a note.
     """
-    if message is None:
-        message = MESSAGES.get(call.route.pattern, DEFAULT)
-    text = quote("\n".join((message, *warnings)), safe="")[:ENCODED_SIZE_MAX]
+    text = quote(message, safe="")[:ENCODED_SIZE_MAX]
     response.set_cookie(
         COOKIE,
         f"{text}:{_signature(call, response.headers['Location'], text)}",
@@ -102,7 +98,7 @@ def attach_notices(call: Call, response: StreamResponse, notices: Sequence[Chang
     shown = request_notices.limit(
         notices, room, lambda text: len(quote(f"\n{NOTE}{text}", safe=""))
     )
-    attach(call, response, unquote(encoded), list(map(_line, shown)))
+    attach(call, response, "\n".join((unquote(encoded), *map(_line, shown))))
 
 
 def for_result_page(call: Call | None) -> str:

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import gzip
 import secrets
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from functools import cache, partial
 from http import HTTPStatus
@@ -258,13 +258,11 @@ def error(status: int, message: str | None = None) -> Response:
     )
 
 
-def redirect(
-    address: str, *, status: int = 303, message: str | None = None, warnings: Sequence[str] = ()
-) -> Response:
-    """Return a redirect. `message` replaces the form's default confirmation, and `warnings` follow."""
+def redirect(address: str, *, status: int = 303, message: str | None = None) -> Response:
+    """Return a redirect. `message` replaces the form's default confirmation."""
     response = Response(status=status, headers={"Location": address, "Cache-Control": "no-store"})
-    if (message is not None or warnings) and (call := _CALL.get()) is not None:
-        flash.attach(call, response, message, warnings)
+    if message is not None and (call := _CALL.get()) is not None:
+        flash.attach(call, response, message)
     return response
 
 
