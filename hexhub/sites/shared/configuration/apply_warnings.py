@@ -19,7 +19,7 @@ from hexhub.domain.hub_config.steps import Change
 from hexhub.domain.rules import release_rules
 from hexhub.formats.configuration import group_advice
 from hexhub.hub import Hub
-from hexhub.schema import GroupRole, User
+from hexhub.schema import GroupRole, Rule, User
 from hexhub.sites.shared.configuration import rule_effects
 
 
@@ -32,7 +32,9 @@ async def add_warnings(
         lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
     )
     found = dict(zip(added, await rule_effects.review(hub, rules), strict=True))
-    pairs = zip(found.values(), rules, strict=True)
+    pairs = list(zip(found.values(), rules, strict=True))
+    if pairs:
+        await table_scans.read_in_thread(hub.store, _review_grants, changes, pairs)
     denials = {rule.repository: (match, rule) for match, rule in pairs if rule.kind == "deny"}
     for match, rule in denials.values():  # once for each repository
         rule_effects.warn_of_client_caches(hub, match, rule)
@@ -43,6 +45,19 @@ async def add_warnings(
         changes[at] = replace(
             changes[at], suggestions=tuple(match.suggestions), warnings=tuple(match.warnings)
         )
+
+
+def _review_grants(view: View, changes: list[Change], added: list[tuple[Match, Rule]]) -> None:
+    """Compare with the rules after the apply, which a plan has not stored."""
+    changed = {each.name for each in changes if each.kind == "rule"}
+    retained = (
+        row for row in release_rules.list_all(view) if (row.repository, row.id) not in changed
+    )
+    by_pattern = defaultdict(list)
+    for rule in (*retained, *(rule for _, rule in added)):
+        by_pattern[rule.repository, rule.pattern].append(rule)
+    for match, rule in added:
+        rule_effects.warn_of_broad_grant(match, rule, by_pattern[rule.repository, rule.pattern])
 
 
 def _review_packages(view: View, changes: list[Change]) -> dict[int, Match]:

@@ -44,7 +44,8 @@ async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     (found,) = await _resolve(hub, [rule])
     match, targets = await _check(hub, rule, found, ()), _governed(found)
     warn_of_client_caches(hub, match, rule)
-    _warn_of_broad_grant(hub, match, rule)
+    stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
+    warn_of_broad_grant(match, rule, stored)
     if rule.kind == "allow" and not _decides_all(rule):
         _warn_of_allowlist(hub, match, rule, ())
     if len(targets) > PACKAGES_MAX and precedence.is_general(rule):
@@ -132,7 +133,7 @@ def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rul
         )
 
 
-def _warn_of_broad_grant(hub: Hub, match: Match, rule: Rule) -> None:
+def warn_of_broad_grant(match: Match, rule: Rule, others: Sequence[Rule]) -> None:
     """Warn if a narrow rule exempts more than it seems. It does not replace a plain one."""
     if rule.kind not in NARROW.values():
         return
@@ -140,7 +141,7 @@ def _warn_of_broad_grant(hub: Hub, match: Match, rule: Rule) -> None:
         match.warn(
             f"{_title(rule)} applies to every package. To exempt one, remove it and name that"
         )
-    for each in hub.registry.filtered.rules.for_repository(rule.repository).rules:
+    for each in others:
         is_same = each.pattern == rule.pattern and each.requirement in (None, rule.requirement)
         if each.kind == "allow" and is_same:
             match.warn(
