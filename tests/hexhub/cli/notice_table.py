@@ -361,6 +361,11 @@ ROWS = [
         [
             *commands("quota set acme --bytes 1M"),
             ("admin_api", "PUT /quotas/acme", {"bytes": 1 << 20}),
+            (
+                "confirmed_form",
+                "/admin/repositories/quota",
+                {"repository": "acme", "mebibytes": "1"},
+            ),
             *files(acme(quota={"bytes": "1M"}), plan=True),
         ],
         given=[enlarge_core],

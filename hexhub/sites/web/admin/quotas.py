@@ -27,9 +27,8 @@ async def put(call: Call) -> dict[str, str]:
             with suppress(NotFound):
                 await store.transact(quotas.remove, call.origin, repository, call.now)
         else:
-            await lockouts.check_quota(call, repository, size)
-            await store.transact_in_thread(
-                quotas.put, call.origin, repository, size, packages, call.now
+            await lockouts.transact(
+                call, quotas.put, call.origin, repository, size, packages, call.now
             )
     except Invalid as error:
         return form_errors.field_messages(error.errors, bytes="mebibytes")

@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 
 from aiohttp.web import Response
 
-from hexhub.derived import table_scans
-from hexhub.domain.catalog import quotas
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import LOCKOUTS, ChangeNotice
 from hexhub.http.call import Call
@@ -66,14 +64,3 @@ async def transact(
     if collector := change_notices.current():  # the next page does not repeat them
         collector.entries = [each for each in collector.entries if each.kind not in LOCKOUTS]
     return result
-
-
-async def check_quota(call: Call, repository: str, size: int | None) -> None:
-    """Warn before setting a storage quota that is already used up. Authorize first."""
-    if not size or call.body.get(FIELD) == "yes":
-        return
-    used, _ = await table_scans.read_in_thread(call.hub.store, quotas.count_usage, repository)
-    if size <= used:
-        raise ConfirmationRequired(
-            f"{repository} has already used up this quota. New releases will be rejected."
-        )
