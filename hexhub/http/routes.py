@@ -73,6 +73,11 @@ class Route:
     """A second pattern with the same parameters."""
 
     @property
+    def is_admin_api(self) -> bool:
+        """False for the same operator route on the control socket."""
+        return self.pattern.startswith(ADMIN_API)
+
+    @property
     def patterns(self) -> tuple[str, ...]:
         """The pattern, and its alias if it has one."""
         return (self.pattern, self.alias) if self.alias else (self.pattern,)

@@ -1,27 +1,25 @@
-"""Supplies a node's checks with the JSON of its own operator routes, without a connection."""
+"""Supplies a node's checks with the results of the functions behind its operator routes."""
 
 from __future__ import annotations
 
 import asyncio
-from typing import Any, cast
+from typing import Any
 
 import msgspec
-from aiohttp.web import Response
 
 from cluster import Change
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound
-from hexhub.findings.catalog import CLUSTER, VENDOR_TESTS, Cost, Source
-from hexhub.http.call import Call
+from hexhub.findings.catalog import CLUSTER, HEALTH, VENDOR_TESTS, Cost, Source
 from hexhub.hub import Hub
 from hexhub.schema import AuditRecord, User
 from hexhub.sites import operator
+from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import storage
+from hexhub.sites.operator.maintenance.cluster import describe_cluster
+from hexhub.sites.operator.mirroring import upstreams
 from hexhub.sites.shared.membership import storage_sharing
-from hexhub.sites.shared.operations import takeovers
-
-UNUSED = cast(Any, None)
-"""The routes of checks read neither the HTTP request nor the metrics."""
+from hexhub.sites.shared.operations import health_checks, takeovers
 
 
 class CheckInputs:
@@ -29,6 +27,11 @@ class CheckInputs:
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
+        self._readers = {
+            route.pattern: read
+            for route in operator.routes()
+            if (read := spec_of(route.handler).read)
+        }
         self._audited_index = 0
         hub.store.subscribe(self._note_change)
 
@@ -58,28 +61,25 @@ class CheckInputs:
         return reloads, self._audited_index if source.cost is Cost.TABLES else None
 
     async def read(self, route: str, *, verify: bool) -> Any:
-        if route == VENDOR_TESTS:
-            rows = await self._get("/upstreams")
-            return await asyncio.gather(*(self._get(route.format_map(row)) for row in rows))
-        if verify:
-            return await self._get(route)
-        # These two routes first test the storage, which background tasks already do.
-        if route == "/storage/status":
-            return msgspec.to_builtins(await storage.describe_status(self._hub))
-        if route == "/storage/sharing":
-            return msgspec.to_builtins(storage_sharing.report(self._hub))
-        if route == "/backups" and self._hub.node.replica:
-            raise NotFound("a read replica runs no scheduled backups")
-        value = await self._get(route)
-        # Only an operator's run waits for the probes, so none is late here.
-        return value | {"unchecked_members": []} if route == CLUSTER else value
+        # The CLI runs the same checks on the responses of older nodes, so they read JSON values.
+        return msgspec.json.decode(msgspec.json.encode(await self._read(route, verify)))
 
-    async def _get(self, path: str) -> Any:
-        found = operator.router().find(UNUSED, "GET", path.split("/")[1:])
-        assert found is not None
-        route, parameters = found
-        call = Call(UNUSED, self._hub, UNUSED, self._hub.now(), route, parameters, {}, {})
-        response = await route.handler(call)
-        assert isinstance(response, Response)
-        assert isinstance(response.body, bytes)
-        return msgspec.json.decode(response.body)
+    async def _read(self, route: str, verify: bool) -> object:
+        hub = self._hub
+        if route == HEALTH:
+            body, status = await health_checks.components(hub)
+            return {"status": status, "body": body}
+        if route == CLUSTER:
+            # Only an operator's run waits for the probes, so none is late in another.
+            return await describe_cluster(hub) | ({} if verify else {"unchecked_members": []})
+        if route == VENDOR_TESTS:
+            rows = await self._readers["/upstreams"](hub)
+            return await asyncio.gather(*(upstreams.run_test(hub, row["name"]) for row in rows))
+        # These two routes first test the storage, which background tasks already do.
+        if route == "/storage/status" and not verify:
+            return await storage.describe_status(hub)
+        if route == "/storage/sharing" and not verify:
+            return storage_sharing.report(hub)
+        if route == "/backups" and hub.node.replica and not verify:
+            raise NotFound("a read replica runs no scheduled backups")
+        return await self._readers[route](hub)

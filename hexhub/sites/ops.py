@@ -70,7 +70,7 @@ async def ready(call: Call) -> StreamResponse:
 @routes.get("/health", allow=ANYONE)
 async def health(call: Call) -> StreamResponse:
     """Return the health of each component."""
-    return _json(*await health_checks.components(call))
+    return _json(*await health_checks.components(call.hub))
 
 
 @routes.get("/api/cluster/status", allow=ANYONE)

@@ -15,6 +15,7 @@ from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.common.transport import Request, Response, Transport
 from hexhub.cli.remote import job_polling
 from hexhub.cli.remote.connection import is_json, is_replayable
+from hexhub.cli.remote.route_index import behavior_of
 from hexhub.formats.network.admin_requests import (
     JOB_HEADER,
     KEY_HEADER,
@@ -23,7 +24,6 @@ from hexhub.formats.network.admin_requests import (
     RESPOND_ASYNC,
     Behavior,
     Scope,
-    behavior_of,
 )
 from hexhub.formats.text.control_characters import for_terminal
 

@@ -19,7 +19,6 @@ from hexhub.formats.network.admin_requests import (
     NODE_HEADER,
     PREFER_HEADER,
     RESPOND_ASYNC,
-    behavior_of,
 )
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
@@ -130,10 +129,9 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
         yield {"name": "page", "in": "query", "schema": page}
         yield {"name": "per_page", "in": "query", "schema": size}
     headers = {NODE_HEADER: "The cluster member that handles the request."}
-    behavior = behavior_of(route.method, route.pattern)
-    if behavior.job:
+    if spec.job:
         headers[KEY_HEADER] = "A random value. Allows the request to run as a job, at most once."
-    if behavior.opt_in:
+    if spec.opt_in:
         headers[PREFER_HEADER] = f"`{RESPOND_ASYNC}`. Without it, `{KEY_HEADER}` is ignored."
     for name, text in headers.items():
         yield {"name": name, "in": "header", "description": text, "schema": {"type": "string"}}
@@ -150,7 +148,7 @@ def _responses(route: Route, spec: Spec) -> dict[str, object]:
         }
         success |= {"description": "One page of the list.", "headers": {"Link": link}}
     responses: dict[str, object] = {str(spec.status): success}
-    if behavior_of(route.method, route.pattern).job:
+    if spec.job:
         responses["202"] = {
             "description": "The request runs as a job. Poll its `Location`.",
             "content": {JSON: {"schema": shapes.to_schema(jobs.JOB)}},

@@ -11,12 +11,12 @@ from hexhub.formats.network.admin_requests import (
     PREFER_HEADER,
     RESPOND_ASYNC,
     Scope,
-    behavior_of,
 )
 from hexhub.http import forwarding
 from hexhub.http.call import Call
-from hexhub.http.routes import ADMIN_API, Handler
+from hexhub.http.routes import Handler
 from hexhub.sites.operator.framework import command_jobs
+from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import cluster
 from hexhub.storage.backends import layers_of
 
@@ -27,7 +27,7 @@ async def execute(call: Call, handler: Handler) -> StreamResponse:
     target = headers.get(NODE_HEADER, _substitute(call))
     if target is not None and target != node.settings.name:
         return await forwarding.forward(call, target)
-    behavior = behavior_of(call.route.method, call.route.pattern.removeprefix(ADMIN_API))
+    behavior = spec_of(call.route.handler)
     if behavior.scope is not Scope.CLUSTER and len(members := node.members()) > 1:
         if target is None and _changes_one_node(call, behavior.scope):
             names = ", ".join(sorted(f"{each.name} ({each.role})" for each in members))

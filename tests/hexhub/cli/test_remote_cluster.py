@@ -23,13 +23,14 @@ from hexhub.cli.remote import cluster_transport, job_polling
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable
-from hexhub.formats.network import admin_requests
 from hexhub.http import forwarding
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator
 from hexhub.sites.operator import remote_execution
+from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
 from hexhub.tasks import jobs as job_runner
+from tests import route_index
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
@@ -113,15 +114,12 @@ def drop_responses(monkeypatch, member, *suffixes):
     return remaining
 
 
-async def test_every_listed_route_exists():
-    existing = {f"{route.method} {route.pattern}" for route in operator.routes()}
-    assert set(admin_requests.ROUTES) <= existing
+async def test_the_index_of_routes_matches_their_declarations():
+    assert route_index.INDEX.read_text() == route_index.render(), "run python -m tests.route_index"
 
 
 async def test_every_job_that_changes_the_hub_can_be_reattached():
-    names = {
-        each.job for route, each in admin_requests.ROUTES.items() if not route.startswith("GET")
-    }
+    names = {spec_of(route.handler).job for route in operator.routes() if route.method != "GET"}
     assert all(find_command(name).show_job for name in names - {""})
 
 

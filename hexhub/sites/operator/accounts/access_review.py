@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
+from hexhub.derived import table_scans
+from hexhub.domain.lifecycle.access_review import concerns, of_public_packages
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import access_review
@@ -43,14 +43,14 @@ async def user_access(call: Call) -> object:
     ],
     paginated=True,
 )
-async def packages_to_review(call: Call) -> StreamResponse:
+async def packages_to_review(hub: Hub) -> object:
     """List each organization's public packages, their rules and their non-member owners."""
-    return list_response(call, await access_review.of_public_packages(call))
+    return await table_scans.read_in_thread(hub.store, of_public_packages)
 
 
 @routes.get("/grants/review", allow=READ)
 @Spec(returns=[(GRANT, "{reason: str}")], paginated=True)
-async def grants_to_review(call: Call) -> StreamResponse:
+async def grants_to_review(hub: Hub) -> object:
     """List the keys and other grants that their creator is no longer permitted to create."""
-    found = await access_review.concerns(call)
-    return list_response(call, [asdict(each.grant) | {"reason": each.reason} for each in found])
+    found = await table_scans.read_in_thread(hub.store, concerns, hub.now())
+    return [asdict(each.grant) | {"reason": each.reason} for each in found]

@@ -6,8 +6,6 @@ from dataclasses import asdict
 from datetime import datetime, timedelta
 from typing import Literal
 
-from aiohttp.web import StreamResponse
-
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import (
@@ -29,8 +27,9 @@ from hexhub.errors import Invalid
 from hexhub.formats.repository.download_events import key_identity
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.schema import Key, KeyUse, Organization, User
-from hexhub.sites.operator.framework.paging import list_response, table_response
+from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
@@ -87,9 +86,9 @@ async def create_user(
 
 @routes.get("/users", allow=READ)
 @Spec(returns=[(USER, "{two_factor: bool}")], query={"after": str | None}, paginated=True)
-async def list_users(call: Call) -> StreamResponse:
+async def list_users(call: Call) -> object:
     """Every account."""
-    return await table_response(call, User, _listed_user)
+    return await table_page(call, User, _listed_user)
 
 
 def _listed_user(view: View, user: User) -> dict[str, object]:
@@ -256,19 +255,19 @@ async def list_keys(
     org: Query[str | None],
     id: Query[str | None],
     all: Query[bool],
-) -> StreamResponse:
+) -> object:
     """List an owner's active keys, `all` of them, or the active key that has this `id`."""
     if all and not (user or org or id):
-        return list_response(
+        return list_page(
             call, await table_scans.read_in_thread(call.hub.store, _all_keys, call.now)
         )
     if id:
         found = await _select_key(call, user, org, id)
         with call.hub.store.view() as view:
-            return list_response(call, [_key(view, found)])
+            return list_page(call, [_key(view, found)])
     with call.hub.store.view() as view:
         owner = _owner(view, user, org)
-        return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
+        return list_page(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
 
 
 def _all_keys(view: View, now: datetime) -> list[dict[str, object]]:
@@ -328,22 +327,17 @@ async def change_permissions(
 
 @routes.get("/keys/narrowed", allow=READ)
 @Spec(returns="[{organization: str, name: str, allow_again=restore_command: str}]", paginated=True)
-async def narrowed_keys(call: Call) -> StreamResponse:
+async def narrowed_keys(hub: Hub) -> object:
     """List organization keys that lost administrative access in an upgrade."""
-    found = await table_scans.read_in_thread(
-        call.hub.store, organization_keys.narrowed_keys, call.now
-    )
-    return list_response(
-        call,
-        [
-            {
-                "organization": key.owner.partition(":")[2],
-                "name": key.name,
-                "allow_again": organization_keys.grant_command(key),
-            }
-            for key in found
-        ],
-    )
+    found = await table_scans.read_in_thread(hub.store, organization_keys.narrowed_keys, hub.now())
+    return [
+        {
+            "organization": key.owner.partition(":")[2],
+            "name": key.name,
+            "allow_again": organization_keys.grant_command(key),
+        }
+        for key in found
+    ]
 
 
 @routes.post("/orgs", allow=WRITE)
@@ -362,9 +356,9 @@ async def create_organization(call: Call, *, name: str, admin: str) -> object:
     query={"after": str | None},
     paginated=True,
 )
-async def list_organizations(call: Call) -> StreamResponse:
+async def list_organizations(call: Call) -> object:
     """Every organization with its members."""
-    return await table_response(call, Organization, _organization)
+    return await table_page(call, Organization, _organization)
 
 
 def _organization(view: View, row: Organization) -> dict[str, object]:
@@ -374,14 +368,14 @@ def _organization(view: View, row: Organization) -> dict[str, object]:
 
 @routes.get("/unattended", allow=READ)
 @Spec(returns="[{name: str, hub: bool}]", paginated=True)
-async def without_administrators(call: Call) -> StreamResponse:
+async def without_administrators(hub: Hub) -> object:
     """List the organizations, and the hub itself, that have no active administrator."""
-    found = await missing_administrators.find(call.hub.store)
-    return list_response(call, [{"name": name, "hub": name == HUB} for name in found])
+    found = await missing_administrators.find(hub.store)
+    return [{"name": name, "hub": name == HUB} for name in found]
 
 
 @routes.get("/public-key", allow=READ)
 @Spec(returns="{pem: str, fingerprint: str}")
-async def public_key(call: Call) -> object:
+async def public_key(hub: Hub) -> object:
     """The hub's key and fingerprint."""
-    return {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}
+    return {"pem": hub.keys.public_key_pem.decode(), "fingerprint": hub.keys.fingerprint}

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import uuid
 
-from aiohttp.web import StreamResponse
-
 from hexhub import __version__
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions, scopes, sessions, two_factor, users
@@ -16,15 +14,14 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
-    is_remote,
     operator_origin,
     operator_pipeline,
 )
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 
 routes = Routes(operator_pipeline)
 
@@ -34,8 +31,9 @@ CLIENT = """{client_id: str, name: str, confidential: bool, grants: [str],
 
 @routes.get("/whoami", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""{username: str, permission: str, credential: str, name: str|null,
-    expires_at: time|null, url: str, node: str, version: str}"""
+    expires_at: time|null, url: str, node: str, version: str}""",
 )
 async def whoami(call: Call) -> object:
     """Describe the caller, their credential, and the node that served the request."""
@@ -45,7 +43,7 @@ async def whoami(call: Call) -> object:
         credential, name, expires_at = "key", actor.key.name, actor.key.revoke_at
     elif actor.token is not None:
         credential, expires_at = "token", actor.token.refresh_until
-    writes = not is_remote(call) or permissions.allows(actor, "admin")
+    writes = not call.route.is_admin_api or permissions.allows(actor, "admin")
     return {
         "username": actor.name,
         "permission": scopes.ADMIN if writes else scopes.ADMIN_READ,
@@ -114,10 +112,10 @@ def _client(client: OauthClient) -> dict[str, object]:
 
 @routes.get("/clients", allow=READ)
 @Spec(returns=[CLIENT], paginated=True)
-async def list_clients(call: Call) -> StreamResponse:
+async def list_clients(call: Call) -> object:
     """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
-        return list_response(call, oauth_clients.list_all(view), _client)
+        return list_page(call, oauth_clients.list_all(view), _client)
 
 
 @routes.post("/clients", allow=WRITE)

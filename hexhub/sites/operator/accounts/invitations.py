@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.accounts import invitations, organizations
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import invitations as shared
@@ -22,11 +20,11 @@ PATH = "/orgs/{organization}/invitations"
 
 @routes.get(PATH, allow=READ)
 @Spec(returns=[INVITATION], paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """List pending invitations, sorted by email address."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-        return list_response(call, invitations.pending(view, name, call.now), shared.serialize)
+        return list_page(call, invitations.pending(view, name, call.now), shared.serialize)
 
 
 @routes.post(PATH, allow=WRITE)

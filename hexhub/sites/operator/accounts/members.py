@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from cluster import View
 from hexhub.domain.accounts import organizations, pending_members
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Membership
 from hexhub.sites.operator.accounts.access_review import GRANT, OWNERSHIP
-from hexhub.sites.operator.framework.paging import list_response, table_response
+from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 
@@ -29,11 +27,11 @@ def _shown(row: Membership) -> dict[str, str]:
 
 @routes.get(MEMBERS, allow=READ)
 @Spec(returns=[(MEMBER, "{groups: [str]}")], query={"after": str | None}, paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """Members by name."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-    return await table_response(call, Membership, _with_groups, name)
+    return await table_page(call, Membership, _with_groups, name)
 
 
 def _with_groups(view: View, row: Membership) -> dict[str, object]:
@@ -43,11 +41,11 @@ def _with_groups(view: View, row: Membership) -> dict[str, object]:
 
 @routes.get("/orgs/{organization}/expected", allow=READ)
 @Spec(returns="[{name: str, role: str}]", paginated=True)
-async def list_pending(call: Call) -> StreamResponse:
+async def list_pending(call: Call) -> object:
     """List pending members, who join at their first sign-in."""
     with call.hub.store.view() as view:
         rows = pending_members.all_of(view, call.path["organization"])
-    return list_response(call, [{"name": row.who, "role": row.role} for row in rows])
+    return list_page(call, [{"name": row.who, "role": row.role} for row in rows])
 
 
 @routes.post(MEMBERS, allow=WRITE)

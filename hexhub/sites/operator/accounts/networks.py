@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.operations import networks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KnownNetwork
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 
@@ -28,10 +26,10 @@ def _shown(row: KnownNetwork) -> dict[str, object]:
 
 @routes.get("/networks", allow=READ)
 @Spec(returns=[NETWORK], paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """Every network with a rule."""
     with call.hub.store.view() as view:
-        return list_response(call, networks.list_all(view), _shown)
+        return list_page(call, networks.list_all(view), _shown)
 
 
 @routes.post("/networks", allow=WRITE)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from hexhub.derived import table_scans
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import NoticeKind
@@ -14,9 +12,10 @@ from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.oidc.sso import ProviderSettings
 from hexhub.schema import GroupMapping
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import sso_status
@@ -56,9 +55,9 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     address_conflicts: [{name: str, reason: str}],
     suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
-async def status(call: Call) -> object:
+async def status(hub: Hub) -> object:
     """List the users whom re-checks or SCIM would fail to deprovision."""
-    return asdict(await sso_status.load(call.hub))
+    return asdict(await sso_status.load(hub))
 
 
 @routes.post("/sso/move", allow=WRITE)
@@ -173,10 +172,10 @@ async def _revoke(call: Call, found: list[StaleAccess]) -> None:
 
 @routes.get("/sso/groups", allow=READ)
 @Spec(returns=[GROUP], paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """List group-to-role mappings."""
     with call.hub.store.view() as view:
-        return list_response(call, group_roles.mappings(view), _shown)
+        return list_page(call, group_roles.mappings(view), _shown)
 
 
 @routes.post("/sso/groups", allow=WRITE)

@@ -11,8 +11,9 @@ from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.configuration.hub_config import (
     apply as apply_files,
     export_config,
@@ -25,7 +26,7 @@ EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
 
 
 @routes.get("/setup", allow=WRITE)
-@Spec(returns="object")
+@Spec(job="export", returns="object")
 async def export(call: Call) -> object:
     """Export the hub's configuration, which can contain full webhook URLs."""
     await warn_of_exclusions(call)
@@ -48,8 +49,9 @@ def _for_earlier_cli(file: HubFile) -> HubFile:
 
 @routes.put("/setup", allow=WRITE)
 @Spec(
+    job="apply",
     returns="""[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str],
-    suggestions~: [str], warnings~: [str]}]"""
+    suggestions~: [str], warnings~: [str]}]""",
 )
 async def apply(
     call: Call, *, files: list[dict[str, object]], prune: bool, dry_run: bool
@@ -67,9 +69,9 @@ async def apply(
 
 
 @routes.get("/setup/file", allow=READ)
-@Spec(returns="object|null")
-async def file_status(call: Call) -> object:
+@Spec(scope=Scope.NODE_STATE, returns="object|null")
+async def file_status(hub: Hub) -> object:
     """Return the status of the HEXHUB_APPLY file, or null if none is configured."""
-    of = call.hub.config_file
+    of = hub.config_file
     value = {"path": str(of.path), "state": of.state, "level": of.level}
     return value if of.path else None

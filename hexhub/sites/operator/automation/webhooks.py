@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.webhooks import webhooks as domain_webhooks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.configuration import webhooks
@@ -34,10 +32,10 @@ def _organization(call: Call) -> str:
 
 @routes.get("/hooks", allow=READ)
 @Spec(returns=[HOOK], query={"org": str | None}, paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """The webhooks, oldest first."""
     with call.hub.store.view() as view:
-        return list_response(
+        return list_page(
             call, domain_webhooks.all_of(view, _organization(call)), webhooks.serialize
         )
 
@@ -94,9 +92,9 @@ async def test(call: Call) -> object:
 
 @routes.get("/hooks/{id}/deliveries", allow=WRITE)
 @Spec(returns=[DELIVERY], query={"org": str | None}, paginated=True)
-async def deliveries(call: Call) -> StreamResponse:
+async def deliveries(call: Call) -> object:
     """List recent and pending deliveries, newest first."""
-    return list_response(call, webhooks.list_deliveries(call, _organization(call)))
+    return list_page(call, webhooks.list_deliveries(call, _organization(call)))
 
 
 @routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)

@@ -2,7 +2,6 @@
 
 The transaction that creates the job's row checks the request's idempotency key, so a retry through
 any node finds the same job. The response stays in the node's memory, outside the Raft log.
-`formats/network/admin_requests.py` lists the slow routes.
 """
 
 from __future__ import annotations

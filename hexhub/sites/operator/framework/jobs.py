@@ -16,11 +16,10 @@ from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
-    is_remote,
     operator_origin,
     operator_pipeline,
 )
@@ -35,11 +34,11 @@ JOB = """{id: str, kind: str, about=subject: str, state: str, done: int, total: 
 
 @routes.get("/jobs", allow=READ)
 @Spec(returns=[JOB], paginated=True)
-async def list_jobs(call: Call) -> StreamResponse:
+async def list_jobs(call: Call) -> object:
     """List the recent jobs of all nodes, newest first."""
     with call.hub.store.view() as view:
         found = jobs.newest(view, jobs.ROWS_MAX)
-    return list_response(call, found, lambda job: describe_job(call, job))
+    return list_page(call, found, lambda job: describe_job(call, job))
 
 
 @routes.get("/jobs/{id}", allow=READ)
@@ -61,7 +60,7 @@ async def show_result(call: Call) -> object:
     if not _may_run(call, job):
         raise Forbidden(f"the result of {job.kind} requires the admin permission")
     if job.command and job.node != call.hub.node.settings.name:
-        if not is_remote(call) or NODE_HEADER in call.request.headers:
+        if not call.route.is_admin_api or NODE_HEADER in call.request.headers:
             raise NodeRequired(f"the result is on node {job.node}: use --hub, or run this there")
         return await forwarding.forward(call, job.node)
     progress = call.hub.jobs.progress_of(job.id)
@@ -73,7 +72,7 @@ async def show_result(call: Call) -> object:
 
 
 @routes.post("/jobs/{id}/stop", allow=WRITE)
-@Spec(returns=JOB)
+@Spec(idempotent=True, returns=JOB)
 async def stop_job(call: Call) -> StreamResponse:
     """Request that a job stops. Completed work is not undone."""
     await call.hub.store.transact(jobs.stop, operator_origin(call), call.path["id"], call.now)
@@ -92,7 +91,7 @@ async def _find(call: Call) -> Job:
 
 def _may_run(call: Call, job: Job) -> bool:
     try:
-        if is_remote(call):
+        if call.route.is_admin_api:
             permissions.require_admin(call.actor, write=not job.read_only)
     except (Forbidden, Unauthenticated):
         return False

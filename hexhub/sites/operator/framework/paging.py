@@ -7,14 +7,10 @@ from itertools import islice
 from typing import TypeVar
 from urllib.parse import urlencode
 
-from aiohttp.web import Response
-
 from cluster import Record, View
 from hexhub.derived import table_scans, time_slices
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
-from hexhub.sites.operator.framework.pipeline import is_remote
-from hexhub.sites.operator.framework.specs import json_response
 
 T = TypeVar("T")
 R = TypeVar("R", bound=Record)
@@ -24,36 +20,36 @@ PER_PAGE_MAX = 10_000
 _DIGITS_MAX = 9
 
 
-def list_response(
+def list_page(
     call: Call,
     items: Iterable[T],
     serialize: Callable[[T], object] = lambda item: item,
     key: Callable[[T], str] | None = None,
-) -> Response:
-    """Return the requested page as a JSON array. Only that page is serialized.
+) -> list[object]:
+    """Return the requested page. Only that page is serialized.
 
     With `key`, the link is a cursor, and `items` must start behind the request's `after`.
     """
-    return json_response([serialize(item) for item in _select_page(call, items, key)])
+    return [serialize(item) for item in _select_page(call, items, key)]
 
 
-async def table_response(
+async def table_page(
     call: Call, record: type[R], serialize: Callable[[View, R], object], *prefix: str
-) -> Response:
+) -> list[object]:
     """Return a page of a table with a cursor, so that a concurrent deletion skips no other row."""
     store, cursor = call.hub.store, call.query.get("after")
     fields = store.schema.of(record).key[len(prefix) :]
     after = (*prefix, *cursor.split("/")) if cursor else None
     page, size = _position(call)
-    limit = page * size + 1 if is_remote(call) else None
+    limit = page * size + 1 if call.route.is_admin_api else None
     rows = await table_scans.collect_rows(store, record, *prefix, after=after, limit=limit)
     rows = _select_page(call, rows, lambda row: "/".join(getattr(row, name) for name in fields))
-    return json_response(await time_slices.read(store, rows, serialize))
+    return await time_slices.read(store, rows, serialize)
 
 
 def _select_page(call: Call, items: Iterable[T], key: Callable[[T], str] | None) -> list[T]:
     """Return the items of the requested page, and set the `Link` header if more follow."""
-    if not is_remote(call):
+    if not call.route.is_admin_api:
         return list(items)
     page, size = _position(call)
     found = list(islice(items, (page - 1) * size, page * size + 1))

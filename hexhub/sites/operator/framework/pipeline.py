@@ -18,12 +18,12 @@ from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import audit, change_notices
 from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.errors import HubError, NotFound, Unauthenticated
-from hexhub.formats.network.admin_requests import ENVELOPE_HEADER, Scope, behavior_of
+from hexhub.formats.network.admin_requests import ENVELOPE_HEADER, Scope
 from hexhub.http import disk_failures, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator.framework.error_details import explain_error
-from hexhub.sites.operator.framework.specs import check_parameters
+from hexhub.sites.operator.framework.specs import check_parameters, spec_of
 from hexhub.sites.operator.framework.suggestions import add_suggestions
 from hexhub.sites.shared.accounts import request_notices
 from hexhub.storage.disk_reserve import caching_on_request
@@ -35,19 +35,14 @@ LOCAL = Access("the owner of the data directory", credentials=True, operator=Tru
 """The admin API refuses the route."""
 
 
-def is_remote(call: Call) -> bool:
-    """Whether the request came through the admin API instead of the control socket."""
-    return call.route.pattern.startswith(ADMIN_API)
-
-
 def operator_origin(call: Call) -> audit.Origin:
     """Return an origin with operator authority, which names the user of a remote request."""
-    return replace(call.origin, operator=True) if is_remote(call) else audit.OPERATOR
+    return replace(call.origin, operator=True) if call.route.is_admin_api else audit.OPERATOR
 
 
 def require_unrevoked(call: Call) -> None:
     """Raise Unauthenticated or Forbidden if a remote caller lost access during a transfer."""
-    if not is_remote(call):
+    if not call.route.is_admin_api:
         return
     write = call.route.allow is not READ
     is_permitted = partial(permissions.still_administers, write=write)
@@ -64,7 +59,7 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Run the handler and return errors in the API's JSON format, with added detail."""
     try:
         # The admin API validates before it starts a job, and catches up to check the credential.
-        if not is_remote(call):
+        if not call.route.is_admin_api:
             check_parameters(call)
             if call.hub.node.replica and _changes_tables(call):
                 # A transaction that finds nothing to change is not validated against the log.
@@ -113,5 +108,5 @@ def _changes_tables(call: Call) -> bool:
         route.allow is WRITE
         and route.method != "GET"
         and not route.pattern.startswith("/mirror/")
-        and behavior_of(route.method, route.pattern).scope is Scope.CLUSTER
+        and spec_of(route.handler).scope is Scope.CLUSTER
     )

@@ -5,8 +5,8 @@ parameters. A nullable parameter is optional, and so is a `bool`, which may be s
 A trailing underscore, which avoids a keyword or a module's name, is not part of the field's name.
 Declare a nested object as a `dict` with `Literal` keys, so that unknown fields are rejected.
 
-Where and how long a route runs is in `formats/network/admin_requests.py`, because the CLI needs that
-before it sends a request, and must not import the server.
+A handler that needs nothing from the request takes the `Hub` instead of the `Call`. The node's own
+checks can call such a function directly. If it is `paginated`, it returns the whole list.
 """
 
 from __future__ import annotations
@@ -24,11 +24,13 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core import validation
 from hexhub.errors import BadRequest, Invalid
+from hexhub.formats.network.admin_requests import Behavior, Scope as Scope
 from hexhub.formats.text.spelling import suggestion
 from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
-from hexhub.sites.operator.framework import shapes, standard_names
+from hexhub.hub import Hub
+from hexhub.sites.operator.framework import paging, shapes, standard_names
 
 JSON = "application/json"
 BYTES = "application/octet-stream"
@@ -44,7 +46,7 @@ Query = Annotated[T, "query"]
 
 
 @dataclass(frozen=True, kw_only=True)
-class Spec:
+class Spec(Behavior):
     """A decorator for a handler, which returns a JSON value or a complete response."""
 
     returns: shapes.Shape = "any"
@@ -63,21 +65,29 @@ class Spec:
     """Whether the request body is a file."""
     produces: str = JSON
     paginated: bool = False
-    """Whether the handler returns `list_response` or `table_response`."""
+    """Whether the handler returns `list_page` or `table_page`."""
     audit: bool = False
     """Whether to record a remote request, because the handler writes no audit record itself."""
+    read: Callable[[Hub], Awaitable[Any]] | None = None
+    """The decorated function, if it takes only the hub."""
 
     def __call__(self, function: Callable[..., Awaitable[object]]) -> Handler:
-        _, *declared = inspect.signature(function, eval_str=True).parameters.values()
+        first, *declared = inspect.signature(function, eval_str=True).parameters.values()
         body, query = dict(self.body), dict(self.query)
         for each in declared:
             is_query = get_origin(each.annotation) is Annotated
             kind = get_args(each.annotation)[0] if is_query else each.annotation
             (query if is_query else body)[each.name.removesuffix("_")] = kind
-        spec = replace(self, body=body, query=query)
+        read = function if first.annotation is Hub else None
+        spec = replace(self, body=body, query=query, read=read)
 
         @wraps(function)
         async def handler(call: Call) -> StreamResponse:
+            if spec.read is not None:
+                value = await spec.read(call.hub)
+                return await spec.respond(
+                    paging.list_page(call, value) if spec.paginated else value
+                )
             arguments = {each.name: spec._argument(call, each) for each in declared}
             return await spec.respond(await function(call, **arguments))
 

@@ -120,7 +120,7 @@ def _release(release: Release) -> dict[str, object]:
 
 
 @routes.post("/import/dependencies", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None})
+@Spec(idempotent=True, returns="{state: str}", query={"repository": str | None})
 async def repair_dependencies(
     call: Call, *, package: str, version: str, outer: str, dependencies: str
 ) -> object:
@@ -143,7 +143,9 @@ async def repair_dependencies(
 
 @routes.post("/import/advisories", allow=WRITE)
 @Spec(
-    returns="{read: int, changed: [str], differences: {'*': str}}", query={"repository": str | None}
+    idempotent=True,
+    returns="{read: int, changed: [str], differences: {'*': str}}",
+    query={"repository": str | None},
 )
 async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
     """Apply OSV records to the hosted packages of a repository, and to no other package."""
@@ -155,7 +157,7 @@ async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
 
 
 @routes.post("/import/facts", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None}, audit=True)
+@Spec(idempotent=True, returns="{state: str}", query={"repository": str | None}, audit=True)
 async def import_facts(call: Call, *, package: str, facts: dict[str, Any]) -> object:
     """Store a package's entry from `hexhub-export.json`, unless the hub has a newer one."""
     key = target_repository(call), package
@@ -166,7 +168,7 @@ async def import_facts(call: Call, *, package: str, facts: dict[str, Any]) -> ob
 
 
 @routes.post("/import/retirement/remove", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None})
+@Spec(idempotent=True, returns="{state: str}", query={"repository": str | None})
 async def remove_retirement(call: Call, *, package: str, version: str) -> object:
     """Undo the retirement of `package` `version`, because the source has undone it."""
     await call.hub.store.transact(
@@ -176,7 +178,7 @@ async def remove_retirement(call: Call, *, package: str, version: str) -> object
 
 
 @routes.post("/import/owner/remove", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None})
+@Spec(idempotent=True, returns="{state: str}", query={"repository": str | None})
 async def remove_stand_in(call: Call, *, package: str, username: str) -> object:
     """Remove an owner that an import assigned only because the real owners were unavailable."""
     store, key = call.hub.store, (target_repository(call), package)

@@ -8,8 +8,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
-from aiohttp.web import StreamResponse
-
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
@@ -25,11 +23,10 @@ from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, User
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
-    is_remote,
     operator_origin,
     operator_pipeline,
     require_unrevoked,
@@ -43,7 +40,7 @@ routes = Routes(operator_pipeline)
 
 def import_origin(call: Call) -> Origin:
     """Return an origin that a later import recognizes in the audit log."""
-    if not is_remote(call):
+    if not call.route.is_admin_api:
         return imports.IMPORTER
     origin = operator_origin(call)
     return replace(origin, user_agent=f"{imports.IMPORTER.user_agent} {origin.user_agent}")
@@ -108,6 +105,7 @@ async def _restore_object(call: Call, spooled: Spooled) -> str:
 
 @routes.post("/import/release", allow=WRITE)
 @Spec(
+    idempotent=True,
     returns="{package: str, version: str, clash~: str, warnings~: [str], state: str}",
     query={
         "repository": str | None,
@@ -243,14 +241,14 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
     query={"repository": str | None},
     paginated=True,
 )
-async def list_releases(call: Call, *, package: Query[str]) -> StreamResponse:
+async def list_releases(call: Call, *, package: Query[str]) -> object:
     """List the existing releases of `package`, so that an import can skip them."""
     key = target_repository(call), package
     found = await table_scans.read_in_thread(
         call.hub.store,
         lambda view: list(view.scan(Release, *key)) if view.get(Package, *key) else [],
     )
-    return list_response(
+    return list_page(
         call,
         [
             {
@@ -266,7 +264,11 @@ async def list_releases(call: Call, *, package: Query[str]) -> StreamResponse:
 
 @routes.post("/import/docs", allow=WRITE)
 @Spec(
-    returns="{state: str}", query={"repository": str | None}, ignored_query=("user",), upload=True
+    idempotent=True,
+    returns="{state: str}",
+    query={"repository": str | None},
+    ignored_query=("user",),
+    upload=True,
 )
 async def import_docs(
     call: Call, *, package: Query[str], version: Query[str], dry_run: Query[bool]
@@ -299,7 +301,12 @@ async def import_docs(
 
 
 @routes.post("/import/owner", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None}, ignored_query=("user",))
+@Spec(
+    idempotent=True,
+    returns="{state: str}",
+    query={"repository": str | None},
+    ignored_query=("user",),
+)
 async def import_owner(
     call: Call, *, package: str, username: str, level: str | None, replace: bool
 ) -> object:
@@ -326,7 +333,12 @@ async def import_owner(
 
 
 @routes.post("/import/retirement", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None}, ignored_query=("user",))
+@Spec(
+    idempotent=True,
+    returns="{state: str}",
+    query={"repository": str | None},
+    ignored_query=("user",),
+)
 async def import_retirement(
     call: Call, *, package: str, version: str, reason: str, message: str | None
 ) -> object:

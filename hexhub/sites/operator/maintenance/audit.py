@@ -23,10 +23,11 @@ PLACE_DIGITS_MAX = 12
 
 @routes.get("/audit", allow=READ)
 @Spec(
+    job="audit export",
     returns="""[{place: int, previous: str|null, moment: time, by: str, n: str, action: str,
     params: object, user: str|null, organization: str|null, package: str|null, key: str|null,
     ip: str, user_agent: str, hash: str|null, position~: int, timestamp~: time, actor~: str,
-    credential~: str, key_name~: str}]"""
+    credential~: str, key_name~: str}]""",
 )
 async def export(
     call: Call, *, since: Query[str | None], after: Query[str | None], standard_names: Query[bool]
@@ -47,7 +48,7 @@ async def export(
             return [each | audit.standard_fields(each) for each in records]
         return records
 
-    return await table_scans.read_in_thread(store, read)  # `since` may skip years
+    return await table_scans.read_in_thread(store, read)
 
 
 def _moment(text: str | None) -> datetime | None:

@@ -20,6 +20,7 @@ from hexhub.errors import Forbidden, Invalid, Unauthenticated
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.schema import Hook, Identity, NamedUpstream, TwoFactor
 from hexhub.sites.operator.framework.pipeline import (
     LOCAL,
@@ -28,7 +29,7 @@ from hexhub.sites.operator.framework.pipeline import (
     operator_pipeline,
     require_unrevoked,
 )
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 
 routes = Routes(operator_pipeline)
 SECRET_MIN = 32
@@ -36,7 +37,7 @@ EMPTY_GZIP_MEMBER = gzip.compress(b"", mtime=0)
 
 
 @routes.post("/backup", allow=WRITE)
-@Spec(audit=True, produces="application/gzip")
+@Spec(scope=Scope.NODE_STATE, audit=True, produces="application/gzip")
 async def create(call: Call, *, passphrase: str | None, tables_only: bool) -> StreamResponse:
     """Stream a backup. Secrets are encrypted with `passphrase`, or omitted if it is null."""
     if passphrase is not None and len(passphrase) < secret.PASSPHRASE_MIN:
@@ -86,7 +87,7 @@ async def rotate(call: Call, *, secret_: str) -> object:
     with hub.store.view() as view:
         batches.require_none(view)
     count = await reencryption.rotate(hub.store, hub.keys.root, new)
-    signed_out, unreadable = await _sign_out_everyone(call), await _unreadable(call, new)
+    signed_out, unreadable = await _sign_out_everyone(call), await _unreadable(call.hub, new)
     return {"rewrapped": count, "unreadable": unreadable, "signed_out": signed_out}
 
 
@@ -102,7 +103,9 @@ async def _sign_out_everyone(call: Call) -> bool:
 
 
 @routes.post("/secret/repair", allow=WRITE)
-@Spec(returns="{rewrapped: int, unreadable: [{name: str, fix: str}]}", audit=True)
+@Spec(
+    job="secret repair", returns="{rewrapped: int, unreadable: [{name: str, fix: str}]}", audit=True
+)
 async def repair(call: Call, *, secret_: str | None) -> object:
     """Re-encrypt the values that the earlier root secret `secret` decrypts, and list the rest."""
     hub, count = call.hub, 0
@@ -110,16 +113,16 @@ async def repair(call: Call, *, secret_: str | None) -> object:
         encryption.require_current(view, hub.keys.root)
     if secret_ is not None:
         count = await reencryption.repair(hub.store, _parse_secret(secret_), hub.keys.root)
-    return {"rewrapped": count, "unreadable": await _unreadable(call, hub.keys.root)}
+    return {"rewrapped": count, "unreadable": await _unreadable(call.hub, hub.keys.root)}
 
 
 @routes.get("/secret/status", allow=READ)
-@Spec(returns="{stale: bool, unreadable: array|null}")
-async def secret_status(call: Call) -> object:
+@Spec(scope=Scope.NODE_STATE, job="secret status", returns="{stale: bool, unreadable: array|null}")
+async def secret_status(hub: Hub) -> object:
     """Report whether this node's root secret is stale, or else which values it cannot decrypt."""
-    with call.hub.store.view() as view:
-        stale = not encryption.is_current(view, call.hub.keys.root)
-    unreadable = None if stale else await _unreadable(call, call.hub.keys.root)
+    with hub.store.view() as view:
+        stale = not encryption.is_current(view, hub.keys.root)
+    unreadable = None if stale else await _unreadable(hub, hub.keys.root)
     return {"stale": stale, "unreadable": unreadable}
 
 
@@ -137,11 +140,11 @@ def _parse_secret(given: str) -> bytes:
     return given.encode()
 
 
-async def _unreadable(call: Call, root: bytes) -> list[dict[str, str]]:
+async def _unreadable(hub: Hub, root: bytes) -> list[dict[str, str]]:
     def read(view: View) -> list[dict[str, str]]:
         return [_describe(row) for _, row in secret_rotation.unreadable(view, root)]
 
-    return await table_scans.read_in_thread(call.hub.store, read)
+    return await table_scans.read_in_thread(hub.store, read)
 
 
 def _describe(row: Record) -> dict[str, str]:

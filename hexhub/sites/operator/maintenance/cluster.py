@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from aiohttp.web import StreamResponse
 
 from cluster import NotJoined
@@ -10,6 +12,7 @@ from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import (
     LOCAL,
     READ,
@@ -17,7 +20,7 @@ from hexhub.sites.operator.framework.pipeline import (
     operator_origin,
     operator_pipeline,
 )
-from hexhub.sites.operator.framework.specs import Query, Spec, json_response
+from hexhub.sites.operator.framework.specs import Query, Scope, Spec, json_response
 from hexhub.sites.operator.maintenance.settings import DIFFERENCE
 from hexhub.sites.shared.membership import (
     cluster_changes,
@@ -40,6 +43,7 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
 
 @routes.get("/cluster", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns=(
         """{node: str, cluster: str|null, role: str, replica: bool,
     stale_seconds: float|null, leader: str|null, term: int, quorum: bool, applied: int,
@@ -55,7 +59,7 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     problems: [{member: str, work: str, problem: str, isolated: bool, avoided: bool, fix: str}],
     unchecked_members: [str], tolerated_failures: int}""",
         {"setting_differences": [DIFFERENCE]},
-    )
+    ),
 )
 async def show(call: Call, *, objects: Query[bool], probe: Query[bool]) -> StreamResponse:
     """The members as this node sees them. `objects` also queries their `missing_objects`.
@@ -63,9 +67,14 @@ async def show(call: Call, *, objects: Query[bool], probe: Query[bool]) -> Strea
     With `probe`, every member starts to test its dependencies. `problems` has the results when
     `unchecked_members` is empty.
     """
-    hub = call.hub
     if probe:
-        hub.health.request_check()
+        call.hub.health.request_check()
+    value = await describe_cluster(call.hub, objects=objects)
+    return json_response(value, 200 if value["quorum"] else 503)
+
+
+async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]:
+    """Build the response of `show`."""
     backlogs = await hub.backlogs.of_members() if objects else None
     value = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
@@ -89,11 +98,12 @@ async def show(call: Call, *, objects: Query[bool], probe: Query[bool]) -> Strea
     value["empty_start"] = {
         row.member: row.empty_start for row in hub.settings.published().voter_rows
     }
-    return json_response(value, 200 if value["quorum"] else 503)
+    return value
 
 
 @routes.get("/cluster/safety", allow=READ)
 @Spec(
+    job="cluster status",
     returns="""{safe: bool, waits_for=waiting_for: str, voters: int, lost: [{used_by: str,
     object: str, mirror: bool}]}""",
     query={"wait": str | None},
@@ -104,10 +114,10 @@ async def safety(call: Call) -> object:
 
 
 @routes.get("/cluster/clocks", allow=READ)
-@Spec(returns="{'*': float|null}")
-async def clocks(call: Call) -> object:
+@Spec(scope=Scope.NODE_STATE, returns="{'*': float|null}")
+async def clocks(hub: Hub) -> object:
     """Return each member's clock offset in seconds: positive if ahead, null if unreachable."""
-    return await call.hub.clocks.measure_offsets() if call.hub.clocks else {}
+    return await hub.clocks.measure_offsets() if hub.clocks else {}
 
 
 @routes.post("/cluster/join", allow=LOCAL)
@@ -120,7 +130,12 @@ async def join(call: Call, *, target: str, discard: str | None, replica: bool) -
 
 
 @routes.post("/cluster/leave", allow=WRITE)
-@Spec(returns=(VOTER_CHANGE, "{left~: str}"), query=cluster_requests.QUERY, audit=True)
+@Spec(
+    scope=Scope.NODE,
+    returns=(VOTER_CHANGE, "{left~: str}"),
+    query=cluster_requests.QUERY,
+    audit=True,
+)
 async def leave(call: Call) -> StreamResponse:
     """Copy this node's objects to the other voters, and leave the cluster.
 
@@ -138,14 +153,24 @@ async def init(call: Call) -> object:
 
 
 @routes.post("/cluster/drain", allow=WRITE)
-@Spec(returns="{node: str, drained: bool, leader: str|null}", audit=True)
+@Spec(
+    scope=Scope.NODE,
+    idempotent=True,
+    returns="{node: str, drained: bool, leader: str|null}",
+    audit=True,
+)
 async def drain(call: Call) -> object:
     """Fail the health checks and hand over leadership, but keep serving."""
     return await cluster_members.set_drained(call.hub, drained=True)
 
 
 @routes.post("/cluster/undrain", allow=WRITE)
-@Spec(returns="{node: str, drained: bool, leader: str|null}", audit=True)
+@Spec(
+    scope=Scope.NODE,
+    idempotent=True,
+    returns="{node: str, drained: bool, leader: str|null}",
+    audit=True,
+)
 async def undrain(call: Call) -> object:
     """Pass the health checks again."""
     return await cluster_members.set_drained(call.hub, drained=False)
@@ -153,30 +178,46 @@ async def undrain(call: Call) -> object:
 
 @routes.get("/tasks", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""[{name: str, state: str, last_success: time|null, failures: int,
-    consecutive_failures: int, last_error: str|null}]"""
+    consecutive_failures: int, last_error: str|null}]""",
 )
-async def tasks(call: Call) -> object:
+async def tasks(hub: Hub) -> object:
     """The status of this node's background tasks."""
-    return task_status.report(call.hub.tasks)
+    return task_status.report(hub.tasks)
 
 
 @routes.post("/cluster/members/{name}/remove", allow=WRITE)
-@Spec(returns=(VOTER_CHANGE, "{removed~: str}"), query=cluster_requests.QUERY, audit=True)
+@Spec(
+    job="cluster remove",
+    returns=(VOTER_CHANGE, "{removed~: str}"),
+    query=cluster_requests.QUERY,
+    audit=True,
+)
 async def remove(call: Call) -> StreamResponse:
     """Remove another member. The parameters are those of `/cluster/leave`."""
     return await _change(call, "remove", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/promote", allow=WRITE)
-@Spec(returns=(VOTER_CHANGE, "{member: str, role: str}"), query=cluster_requests.QUERY, audit=True)
+@Spec(
+    job="cluster promote",
+    returns=(VOTER_CHANGE, "{member: str, role: str}"),
+    query=cluster_requests.QUERY,
+    audit=True,
+)
 async def promote(call: Call) -> StreamResponse:
     """Make a read replica a voter. Repeat the request until `pending_objects` is 0."""
     return await _change(call, "promote", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/demote", allow=WRITE)
-@Spec(returns=(VOTER_CHANGE, "{member: str, role: str}"), query=cluster_requests.QUERY, audit=True)
+@Spec(
+    job="cluster demote",
+    returns=(VOTER_CHANGE, "{member: str, role: str}"),
+    query=cluster_requests.QUERY,
+    audit=True,
+)
 async def demote(call: Call) -> StreamResponse:
     """Make a voter a read replica. Repeat the request until `pending_objects` is 0."""
     return await _change(call, "demote", call.path["name"])
@@ -193,7 +234,7 @@ async def transfer(call: Call, *, to: str | None) -> object:
 
 
 @routes.post("/cluster/snapshot", allow=WRITE)
-@Spec(returns="{folder: str}", audit=True)
+@Spec(scope=Scope.NODE, job="cluster snapshot", returns="{folder: str}", audit=True)
 async def snapshot(call: Call) -> object:
     """Write a snapshot of the tables now."""
     folder = await call.hub.node.snapshot()

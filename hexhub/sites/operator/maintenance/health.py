@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
-from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.operator.framework.specs import Query, Scope, Spec
 from hexhub.sites.shared.operations import health_checks
 
 routes = Routes(operator_pipeline)
 
-CHECKS = {
-    "all": health_checks.components,
+CHECKS: dict[str, Callable[[Call], Awaitable[health_checks.Result]]] = {
+    "all": lambda call: health_checks.components(call.hub),
     "live": health_checks.live,
     "read": health_checks.read,
     "ready": health_checks.ready,
@@ -20,7 +22,7 @@ CHECKS = {
 
 
 @routes.get("/health/{check}", allow=READ)
-@Spec(returns="{status: int, body: object}")
+@Spec(scope=Scope.NODE_STATE, returns="{status: int, body: object}")
 async def run_check(call: Call) -> object:
     """Return the `status` and `body` of the health check `all`, `live`, `read` or `ready`."""
     check = CHECKS.get(call.path["check"])
@@ -33,9 +35,10 @@ async def run_check(call: Call) -> object:
 
 @routes.get("/findings", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""{node: str, renewing: bool, findings: [{check: str, level: str, members: [str],
     message: str, fix: str, upgrade_action: str|null, unchecked: bool, local: bool,
-    checked_at: time|null, cause: str, summary: bool}]}"""
+    checked_at: time|null, cause: str, summary: bool}]}""",
 )
 async def list_findings(call: Call, *, renew: Query[bool]) -> object:
     """List the stored results of this node's checks, and the other members' problems and notes.

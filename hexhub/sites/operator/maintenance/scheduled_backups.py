@@ -11,8 +11,9 @@ from hexhub.domain.operations import backups
 from hexhub.errors import MemberTooOld, StorageFull, Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage import location_state
 from hexhub.storage.ownership import require_claimable
@@ -22,14 +23,16 @@ routes = Routes(operator_pipeline)
 
 @routes.get("/backups", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
+    job="backup list",
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
     created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
     latest_result: object|null, latest_node: str|null, tables_only: bool, space_warning: str|null,
-    state: str, reason: str, command: str|null}"""
+    state: str, reason: str, command: str|null}""",
 )
-async def list_backups(call: Call) -> object:
+async def list_backups(hub: Hub) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
-    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    schedule = require_schedule(hub.backups)
     with hub.store.view() as view:  # first, so that the listing includes the latest result's file
         outcomes = backups.outcomes(view)
     latest_node = max(outcomes, key=lambda name: outcomes[name].at, default=None)
@@ -67,8 +70,11 @@ async def list_backups(call: Call) -> object:
 
 @routes.post("/backups", allow=WRITE)
 @Spec(
+    scope=Scope.BACKUPS,
+    job="backup run",
+    stoppable=True,
     returns="""{location: str, node: str, name: str, complete: bool, bytes: int|null,
-    warning: str|null, omitted: int}"""
+    warning: str|null, omitted: int}""",
 )
 async def run_backup(call: Call, *, rescan: bool) -> object:
     """Create a backup at the configured destination now. `rescan` checks it again."""
@@ -97,8 +103,9 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
 
 @routes.post("/backups/claim", allow=WRITE)
 @Spec(
+    idempotent=True,
     returns="""{location: str, cluster: str, claimed: bool, displaced: [object], ownership: str,
-    needs_restore: bool, state: str, reason: str, command: str|null}"""
+    needs_restore: bool, state: str, reason: str, command: str|null}""",
 )
 async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
     """Make this cluster the owner of its backup destination, and report the displaced clusters.

@@ -8,7 +8,7 @@ from hexhub.errors import BadRequest, CannotStart, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import WRITE, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 
 routes = Routes(operator_pipeline)
 
@@ -16,7 +16,11 @@ DIFFERENCE = "{kind: str, setting: str, members: [str], message: str}"
 
 
 @routes.post("/config/reload", allow=WRITE)
-@Spec(returns=("{changed: [str], needs_restart: [str]}", {"differences": [DIFFERENCE]}), audit=True)
+@Spec(
+    scope=Scope.NODE,
+    returns=("{changed: [str], needs_restart: [str]}", {"differences": [DIFFERENCE]}),
+    audit=True,
+)
 async def reload(call: Call) -> object:
     """Apply reloadable settings. `needs_restart` lists the other changed settings."""
     if call.hub.reload is None:

@@ -18,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage import location_state
@@ -59,8 +59,10 @@ STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [
 
 @routes.get("/storage", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
+    job="storage stats",
     returns="""{objects: int, bytes: int, pointed_to=referenced: int, unreferenced: int,
-    unreferenced_bytes: int, damaged: int, missing: int, behind=pending_objects: int}"""
+    unreferenced_bytes: int, damaged: int, missing: int, behind=pending_objects: int}""",
 )
 async def stats(call: Call) -> object:
     """Number and size of all stored objects, and of the unused ones."""
@@ -85,6 +87,9 @@ async def stats(call: Call) -> object:
 
 @routes.post("/storage/sweep", allow=WRITE)
 @Spec(
+    scope=Scope.NODE,
+    job="storage sweep",
+    stoppable=True,
     returns="""{deleted~: int, would_delete~: int, objects~: [{object: str, bytes: int,
     at: time}], skipped: str|null}""",
     audit=True,
@@ -109,15 +114,15 @@ async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> objec
 
 
 @routes.get("/storage/status", allow=READ)
-@Spec(returns=STORAGE)
-async def status(call: Call) -> object:
+@Spec(scope=Scope.NODE_STATE, returns=STORAGE)
+async def status(hub: Hub) -> object:
     """The owner of the storage, other writers, and known damage."""
-    await call.hub.files.collector.ownership.refresh()
-    return await describe_status(call.hub)
+    await hub.files.collector.ownership.refresh()
+    return await describe_status(hub)
 
 
 @routes.post("/storage/claim", allow=WRITE)
-@Spec(returns=(STORAGE, "{claimed: bool, displaced: [object]}"))
+@Spec(scope=Scope.STORAGE, returns=(STORAGE, "{claimed: bool, displaced: [object]}"))
 async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
     """Make this cluster the owner of the object storage, and report the displaced clusters.
 
@@ -163,10 +168,13 @@ async def describe_status(hub: Hub) -> dict[str, object]:
 
 
 @routes.get("/storage/sharing", allow=READ)
-@Spec(returns="{sharing: str, problem: str|null, migration: str, members: [object]}")
-async def sharing(call: Call) -> object:
+@Spec(
+    scope=Scope.NODE_STATE,
+    returns="{sharing: str, problem: str|null, migration: str, members: [object]}",
+)
+async def sharing(hub: Hub) -> object:
     """Test whether each member shares this node's storage."""
-    return await storage_sharing.verify(call.hub)
+    return await storage_sharing.verify(hub)
 
 
 @routes.get("/storage/migration", allow=READ)
@@ -180,7 +188,7 @@ async def migration_status(call: Call) -> object:
 
 
 @routes.post("/storage/migration/start", allow=WRITE)
-@Spec(returns=MIGRATION)
+@Spec(idempotent=True, returns=MIGRATION)
 async def start_migration(call: Call, *, to: Literal["local", "s3"]) -> StreamResponse:
     """Write to both local and S3 storage, and copy the existing objects in the background."""
     await _migration(call.hub).start(operator_origin(call), to, call.now)
@@ -212,7 +220,13 @@ def _migration(hub: Hub) -> StorageMigration:
 
 
 @routes.post("/storage/verify", allow=WRITE)
-@Spec(audit=True, produces="application/x-ndjson")
+@Spec(
+    scope=Scope.STORAGE,
+    job="storage verify",
+    stoppable=True,
+    audit=True,
+    produces="application/x-ndjson",
+)
 async def verify(call: Call, *, deep: bool, repair: bool) -> StreamResponse:
     """Verify every referenced object. Streams JSON lines: progress, then `result` or `error`."""
     await call.hub.store.barrier()  # stale tables would leave the newest objects unchecked

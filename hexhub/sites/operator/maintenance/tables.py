@@ -8,8 +8,9 @@ from cluster import Damaged, NotJoined
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.tasks import table_integrity
 
 routes = Routes(operator_pipeline)
@@ -20,14 +21,14 @@ TABLE_STATUS = """{node: str, comparison: str, checked_at: time|null, index: int
 
 
 @routes.get("/tables", allow=READ)
-@Spec(returns=TABLE_STATUS)
-async def show(call: Call) -> object:
+@Spec(scope=Scope.NODE_STATE, returns=TABLE_STATUS)
+async def show(hub: Hub) -> object:
     """The result of the last check of the tables that this node took part in."""
-    return table_integrity.report(call.hub.node)
+    return table_integrity.report(hub.node)
 
 
 @routes.post("/tables/check", allow=WRITE)
-@Spec(returns=TABLE_STATUS, audit=True)
+@Spec(scope=Scope.NODE_STATE, job="tables check", stoppable=True, returns=TABLE_STATUS, audit=True)
 async def check(call: Call) -> object:
     """Verify every member's tables, and compare their rows at one log index."""
     with suppress(Damaged):  # it is part of the report
@@ -36,7 +37,7 @@ async def check(call: Call) -> object:
 
 
 @routes.post("/tables/rebuild", allow=WRITE)
-@Spec(returns="{node: str}", audit=True)
+@Spec(scope=Scope.NODE, returns="{node: str}", audit=True)
 async def rebuild(call: Call) -> object:
     """Start to replace this member's tables with the leader's. It serves no requests meanwhile."""
     try:
@@ -47,7 +48,7 @@ async def rebuild(call: Call) -> object:
 
 
 @routes.post("/compact", allow=WRITE)
-@Spec(returns="{bytes_before: int, bytes_after: int}", audit=True)
+@Spec(scope=Scope.NODE, job="compact", returns="{bytes_before: int, bytes_after: int}", audit=True)
 async def compact(call: Call) -> object:
     """Take a snapshot, truncate the log and rewrite the database files while serving requests."""
     before, after = await call.hub.node.compact()

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import asyncio
 
-from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.outbound import compromised_roots
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 
 routes = Routes(operator_pipeline)
 
 
 @routes.get("/trust-store", allow=READ)
-@Spec(returns="{compromised: [{name: str, files: [str]}], mirrors_over_https: bool}")
-async def show(call: Call) -> object:
+@Spec(
+    scope=Scope.NODE_STATE,
+    returns="{compromised: [{name: str, files: [str]}], mirrors_over_https: bool}",
+)
+async def show(hub: Hub) -> object:
     """List the compromised root CAs that this node trusts. One without `files` needs a restart."""
-    hub = call.hub
     files = await asyncio.to_thread(compromised_roots.find_in_files, hub.access_settings.ca_file)
     names = sorted({*files, *compromised_roots.find_in_memory()})
     mirrors = [hub.mirror, *(each.mirror for each in hub.upstreams)]

@@ -21,15 +21,16 @@ from hexhub.errors import (
 from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import trust_report
 from hexhub.mirror.signatures.trust import (
     is_tls_only,
 )
 from hexhub.schema import PUBLIC, CachedFile
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
-from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.operator.framework.specs import Query, Scope, Spec
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import upstreams
 from hexhub.storage.disk_reserve import caching_on_request
@@ -81,11 +82,12 @@ def _result(path: str, status: str, why: str = "") -> dict[str, object]:
     return {"path": path, "status": status, "why": why}
 
 
+# A node replicates new cache entries in batches, so commands that read or change them stay on it.
 @routes.get("/mirror/kept", allow=READ)
-@Spec(returns=[CACHED_FILE], query=UPSTREAM, paginated=True)
+@Spec(scope=Scope.NODE_STATE, returns=[CACHED_FILE], query=UPSTREAM, paginated=True)
 async def list_cached(
     call: Call, *, package: Query[str | None], after: Query[str | None], unrequested: Query[bool]
-) -> StreamResponse:
+) -> object:
     """Every cached file, or those of one package. `unrequested` adds those that were read ahead."""
     mirror, package = _select_package(call, package)
     if package:
@@ -95,7 +97,7 @@ async def list_cached(
     with call.hub.store.view() as view:
         rows = mirror.cached.scan(view, after or "", unrequested=unrequested)
         rows = (row for row in rows if package is None or _belongs_to_package(row, package))
-        return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
+        return list_page(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
 
 
 def _belongs_to_package(row: CachedFile, name: str) -> bool:
@@ -105,7 +107,7 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 
 
 @routes.get("/mirror/bytes", allow=WRITE)
-@Spec(query=UPSTREAM, produces="application/octet-stream")
+@Spec(scope=Scope.NODE_STATE, query=UPSTREAM, produces="application/octet-stream")
 async def read(call: Call, *, path: Query[str]) -> StreamResponse:
     """The bytes of a cached file."""
     with caching_on_request():
@@ -150,7 +152,13 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 
 
 @routes.post("/mirror/verify", allow=READ)
-@Spec(returns=FILE_RESULT, query=UPSTREAM, may_be_empty=("upstream",))
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns=FILE_RESULT,
+    query=UPSTREAM,
+    may_be_empty=("upstream",),
+)
 async def verify(call: Call, *, path: str) -> object:
     """Check the hash of one cached file, and the signature of a registry resource."""
     mirror = require_mirror(call)
@@ -172,7 +180,13 @@ async def verify(call: Call, *, path: str) -> object:
 
 
 @routes.post("/mirror/evict", allow=WRITE)
-@Spec(returns=[CACHED_FILE], query=UPSTREAM, audit=True, may_be_empty=("package",))
+@Spec(
+    scope=Scope.NODE_STATE,
+    returns=[CACHED_FILE],
+    query=UPSTREAM,
+    audit=True,
+    may_be_empty=("package",),
+)
 async def evict(
     call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
 ) -> object:
@@ -220,33 +234,34 @@ async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota
 
 
 @routes.get("/mirror/evicted", allow=READ)
-@Spec(returns="[{upstream: str, path: str}]", paginated=True)
-async def list_evicted(call: Call) -> StreamResponse:
+@Spec(scope=Scope.NODE_STATE, returns="[{upstream: str, path: str}]", paginated=True)
+async def list_evicted(hub: Hub) -> object:
     """List the prefetched files of all upstreams that are no longer cached."""
-    rows = [
+    return [
         {"upstream": mirror.upstream.name, "path": path}
-        for mirror in call.hub.upstreams.mirrors()
+        for mirror in hub.upstreams.mirrors()
         for path in await mirror.prefetched.missing()
     ]
-    return list_response(call, rows)
 
 
 @routes.get("/mirror/trust", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""[{upstream: str, url: str, fingerprint: str, verify: str, failing_files: int,
-    findings: [{level: str, message: str, next_step: str}]}]"""
+    findings: [{level: str, message: str, next_step: str}]}]""",
 )
-async def list_trust(call: Call) -> object:
+async def list_trust(hub: Hub) -> object:
     """Report how this node verifies each upstream, and any signature failure."""
-    return [asdict(await trust_report.build(mirror)) for mirror in call.hub.upstreams.mirrors()]
+    return [asdict(await trust_report.build(mirror)) for mirror in hub.upstreams.mirrors()]
 
 
 @routes.get("/mirror/rejected", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null, "
-    "signature_failure: bool}]"
+    "signature_failure: bool}]",
 )
-async def list_rejected(call: Call) -> object:
+async def list_rejected(hub: Hub) -> object:
     """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
     return [
         {
@@ -257,13 +272,14 @@ async def list_rejected(call: Call) -> object:
             "accepted_at": each.accepted_at,
             "signature_failure": each.is_signature_failure,
         }
-        for mirror in call.hub.upstreams.mirrors()
+        for mirror in hub.upstreams.mirrors()
         for each in mirror.cache.rejections.lasting()
     ]
 
 
 @routes.get("/mirror/stats", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},

@@ -11,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Advisory, UpstreamRemoval
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.operator.mirroring.mirror import UPSTREAM, require_mirror
 from hexhub.sites.operator.security.advisories import read_advisories
 
@@ -19,7 +19,7 @@ routes = Routes(operator_pipeline)
 
 
 @routes.get("/mirror/advisories", allow=READ)
-@Spec(returns="{advisories: [object]}", query=UPSTREAM)
+@Spec(scope=Scope.NODE_STATE, returns="{advisories: [object]}", query=UPSTREAM)
 async def export_advisories(call: Call) -> object:
     """Export the imported advisories about an upstream's packages, as OSV records."""
     mirror = require_mirror(call)
@@ -41,7 +41,9 @@ async def export_advisories(call: Call) -> object:
 
 
 @routes.post("/mirror/advisories", allow=WRITE)
-@Spec(returns="{read: int, changed: [str], differences: {'*': str}}", query=UPSTREAM)
+@Spec(
+    idempotent=True, returns="{read: int, changed: [str], differences: {'*': str}}", query=UPSTREAM
+)
 async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
     """Import exported advisories for an upstream. Entries of other repositories are retained."""
     upstream, entries = require_mirror(call).upstream.name, await read_advisories(advisories_)

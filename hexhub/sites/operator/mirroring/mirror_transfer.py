@@ -7,7 +7,6 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 import msgspec
-from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
 from hexhub.errors import (
@@ -32,14 +31,14 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval
-from hexhub.sites.operator.framework.paging import table_response
+from hexhub.sites.operator.framework.paging import table_page
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
     caching_pipeline,
     require_unrevoked,
 )
-from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.operator.framework.specs import Query, Scope, Spec
 from hexhub.sites.operator.mirroring.mirror import FILE_RESULT, UPSTREAM, require_mirror
 
 routes = Routes(caching_pipeline)
@@ -49,7 +48,7 @@ FACTS_MAX = 100
 
 
 @routes.post("/mirror/fetch", allow=WRITE)
-@Spec(returns=[FILE_RESULT], query=UPSTREAM)
+@Spec(idempotent=True, returns=[FILE_RESULT], query=UPSTREAM)
 async def fetch(call: Call, *, name: str, version: str, checksum: str | None, docs: bool) -> object:
     """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
     mirror = require_mirror(call)
@@ -59,7 +58,7 @@ async def fetch(call: Call, *, name: str, version: str, checksum: str | None, do
 
 
 @routes.post("/mirror/lists", allow=WRITE)
-@Spec(returns=[FILE_RESULT], query=UPSTREAM, may_be_empty=("upstream",))
+@Spec(idempotent=True, returns=[FILE_RESULT], query=UPSTREAM, may_be_empty=("upstream",))
 async def fetch_lists(call: Call) -> object:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))
@@ -67,7 +66,7 @@ async def fetch_lists(call: Call) -> object:
 
 
 @routes.post("/mirror/elixir-docs", allow=WRITE)
-@Spec(returns=[FILE_RESULT])
+@Spec(idempotent=True, returns=[FILE_RESULT])
 async def fetch_elixir_docs(call: Call) -> object:
     """Prefetch the documentation of the newest stable Elixir, with a result for each file."""
     results = await prefetch.fetch_elixir_docs(require_mirror(call, PUBLIC))
@@ -75,7 +74,7 @@ async def fetch_elixir_docs(call: Call) -> object:
 
 
 @routes.post("/mirror/resolve", allow=WRITE)
-@Spec(returns="[{name: str, version: str}]", query=UPSTREAM)
+@Spec(idempotent=True, returns="[{name: str, version: str}]", query=UPSTREAM)
 async def resolve(call: Call, *, name: str, requirement: str | None) -> object:
     """Select the highest compatible versions of a package and its dependencies."""
     try:
@@ -86,7 +85,7 @@ async def resolve(call: Call, *, name: str, requirement: str | None) -> object:
 
 
 @routes.post("/mirror/refresh", allow=WRITE)
-@Spec(returns=FILE_RESULT, query=UPSTREAM)
+@Spec(scope=Scope.NODE_STATE, idempotent=True, returns=FILE_RESULT, query=UPSTREAM)
 async def refresh(call: Call, *, path: str) -> object:
     """Revalidate a cached file with the upstream, and report whether it is current.
 
@@ -100,7 +99,14 @@ async def refresh(call: Call, *, path: str) -> object:
 
 
 @routes.post("/mirror/bring", allow=WRITE)
-@Spec(returns=FILE_RESULT, query=UPSTREAM, upload=True, audit=True)
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns=FILE_RESULT,
+    query=UPSTREAM,
+    upload=True,
+    audit=True,
+)
 async def import_file(
     call: Call,
     *,
@@ -157,9 +163,9 @@ async def import_file(
     query={"after": str | None} | UPSTREAM,
     paginated=True,
 )
-async def list_removals(call: Call) -> StreamResponse:
+async def list_removals(call: Call) -> object:
     """List the releases that the upstream removed, and when that was last confirmed."""
-    return await table_response(
+    return await table_page(
         call,
         UpstreamRemoval,
         lambda _, row: {"name": row.package, "version": row.version, "at": row.confirmed_at},
@@ -168,7 +174,7 @@ async def list_removals(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/removed", allow=WRITE)
-@Spec(returns=FILE_RESULT, query=UPSTREAM, audit=True)
+@Spec(scope=Scope.NODE_STATE, idempotent=True, returns=FILE_RESULT, query=UPSTREAM, audit=True)
 async def import_removal(call: Call, *, name: str, version: str, at: str) -> object:
     """Import a removal. A registry entry that was validated later takes precedence."""
     mirror = require_mirror(call)
@@ -185,12 +191,13 @@ async def import_removal(call: Call, *, name: str, version: str, at: str) -> obj
 
 @routes.get("/mirror/facts", allow=READ)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="""[{package: str, version: str, entry_at: time|null, flags: [object],
     listing: object|null}]""",
     query={"after": str | None} | UPSTREAM,
     paginated=True,
 )
-async def list_facts(call: Call) -> StreamResponse:
+async def list_facts(call: Call) -> object:
     """List the advisories, security retirements and list entries recorded for upstream releases."""
     mirror = require_mirror(call)
     with suppress(ClusterError):  # an export must work without a quorum
@@ -200,11 +207,13 @@ async def list_facts(call: Call) -> StreamResponse:
         names = ("package", "version", "entry_at", "flags", "listing")
         return {name: msgspec.to_builtins(getattr(row, name)) for name in names}
 
-    return await table_response(call, ReleaseFacts, serialize, mirror.upstream.name)
+    return await table_page(call, ReleaseFacts, serialize, mirror.upstream.name)
 
 
 @routes.post("/mirror/facts", allow=WRITE)
-@Spec(returns="{imported: int}", query=UPSTREAM, audit=True)
+@Spec(
+    scope=Scope.NODE_STATE, idempotent=True, returns="{imported: int}", query=UPSTREAM, audit=True
+)
 async def import_facts(call: Call, *, facts: list[dict[str, object]]) -> object:
     """Merge the records that another hub listed. They cannot lift a flag of a signed entry."""
     mirror = require_mirror(call)

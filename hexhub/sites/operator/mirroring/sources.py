@@ -16,6 +16,7 @@ from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.http import blobs, bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.mirror.sources import git_program, prefetch
 from hexhub.mirror.sources.origin import SIZE_MAX
 from hexhub.mirror.sources.repositories import Snapshot
@@ -28,7 +29,7 @@ from hexhub.sites.operator.framework.pipeline import (
     operator_origin,
     require_unrevoked,
 )
-from hexhub.sites.operator.framework.specs import BYTES, Query, Spec
+from hexhub.sites.operator.framework.specs import BYTES, Query, Scope, Spec
 from hexhub.sites.operator.mirroring.mirror import FILE_RESULT
 from hexhub.sites.operator.mirroring.mirror_transfer import parse_time
 from hexhub.sites.shared.configuration import source_content
@@ -59,14 +60,14 @@ def _url(call: Call) -> OutboundUrl:
     returns="""{sources: [{url: str, created_at: time}], git_installed: bool,
     inaccessible: [{url: str, since: time}]}"""
 )
-async def list_sources(call: Call) -> object:
+async def list_sources(hub: Hub) -> object:
     """List the allowed sources, and whether this node has the git program.
 
     `inaccessible` has the served repositories that their origins report as private or deleted.
     """
-    with call.hub.store.view() as view:
+    with hub.store.view() as view:
         rows = [_serialize(row) for row in view.scan(AllowedSource)]
-    stale = await table_scans.read_in_thread(call.hub.store, sources.inaccessible_repositories)
+    stale = await table_scans.read_in_thread(hub.store, sources.inaccessible_repositories)
     return {
         "sources": rows,
         "git_installed": git_program.is_installed(),
@@ -75,7 +76,7 @@ async def list_sources(call: Call) -> object:
 
 
 @routes.post("/sources", allow=WRITE)
-@Spec(returns="{url: str, created_at: time}")
+@Spec(idempotent=True, returns="{url: str, created_at: time}")
 async def allow(call: Call, *, url: str) -> object:
     """Allow a URL prefix."""
     row = await source_content.allow(call.hub, operator_origin(call), url)
@@ -111,6 +112,8 @@ async def evict(call: Call, *, url: str) -> object:
 
 @routes.post("/sources/fetch", allow=WRITE)
 @Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
     returns=[FILE_RESULT],
     body={
         "url": str | None,
@@ -177,6 +180,7 @@ async def read(call: Call, *, kind: Query[str]) -> StreamResponse:
 
 @routes.post("/sources/import", allow=WRITE)
 @Spec(
+    idempotent=True,
     returns=FILE_RESULT,
     query={"url": str, "sha256": str | None, "head": str | None},
     upload=True,

@@ -8,10 +8,11 @@ from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.configuration import upstreams
 
 routes = Routes(operator_pipeline)
@@ -31,11 +32,11 @@ OPTIONAL = {
 
 @routes.get("/upstreams", allow=READ)
 @Spec(returns=[UPSTREAM])
-async def list_upstreams(call: Call) -> object:
+async def list_upstreams(hub: Hub) -> object:
     """List the named upstreams."""
-    with call.hub.store.view() as view:
+    with hub.store.view() as view:
         rows = list(view.scan(NamedUpstream))
-    return [upstreams.serialize(call.hub, row) for row in rows]
+    return [upstreams.serialize(hub, row) for row in rows]
 
 
 @routes.post("/upstreams", allow=WRITE)
@@ -43,7 +44,7 @@ async def list_upstreams(call: Call) -> object:
 async def add(call: Call, *, name: str) -> object:
     """Test the connection to an upstream, and add it. `key` is its Authorization header."""
     outcome = await upstreams.add(call.hub, operator_origin(call), name, _request(call))
-    return _with_outcome(call, name, outcome)
+    return _with_outcome(call.hub, name, outcome)
 
 
 @routes.get("/upstreams/{name}", allow=READ)
@@ -62,11 +63,11 @@ async def change(call: Call) -> object:
     """Change the given fields of an upstream. A new URL discards its key."""
     name = call.path["name"]
     outcome = await upstreams.change(call.hub, operator_origin(call), name, _request(call))
-    return _with_outcome(call, name, outcome)
+    return _with_outcome(call.hub, name, outcome)
 
 
 @routes.delete("/upstreams/{name}", allow=WRITE)
-@Spec(returns="{name: str}")
+@Spec(job="upstream remove", returns="{name: str}")
 async def remove(call: Call) -> object:
     """Remove an upstream, its rules and its cached files."""
     await upstreams.remove(call.hub, operator_origin(call), call.path["name"])
@@ -74,12 +75,16 @@ async def remove(call: Call) -> object:
 
 
 @routes.get("/upstreams/{name}/test", allow=READ)
-@Spec(returns=UPSTREAM)
+@Spec(scope=Scope.NODE_STATE, returns=UPSTREAM)
 async def test(call: Call) -> object:
     """Download and verify a release from this node, bypassing the cache."""
-    found = upstreams.require(call.hub, call.path["name"])
-    outcome = await call.hub.upstreams.check(found.row, found.key)
-    return _with_outcome(call, found.row.name, outcome)
+    return await run_test(call.hub, call.path["name"])
+
+
+async def run_test(hub: Hub, name: str) -> dict[str, object]:
+    """Test an upstream. Raises NotFound."""
+    found = upstreams.require(hub, name)
+    return _with_outcome(hub, found.row.name, await hub.upstreams.check(found.row, found.key))
 
 
 def _request(call: Call) -> upstreams.Request:
@@ -91,6 +96,6 @@ def _request(call: Call) -> upstreams.Request:
         raise Invalid({"body": str(error)}) from None
 
 
-def _with_outcome(call: Call, name: str, outcome: Outcome) -> dict[str, object]:
-    row = upstreams.require(call.hub, name).row
-    return upstreams.serialize(call.hub, row) | {"test": outcome}
+def _with_outcome(hub: Hub, name: str, outcome: Outcome) -> dict[str, object]:
+    row = upstreams.require(hub, name).row
+    return upstreams.serialize(hub, row) | {"test": outcome}

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core import change_notices
@@ -14,8 +12,9 @@ from hexhub.domain.core.typed_names import Match, with_suggestions
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, AllowedName, ReservedName
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Spec
@@ -38,10 +37,10 @@ def _allowed(row: AllowedName) -> dict[str, object]:
 
 @routes.get("/names/allowed", allow=READ)
 @Spec(returns=[ALLOWED_NAME], paginated=True)
-async def list_allowed(call: Call) -> StreamResponse:
+async def list_allowed(call: Call) -> object:
     """Names that may be published here although the upstream has them."""
     with call.hub.store.view() as view:
-        return list_response(call, view.scan(AllowedName), _allowed)
+        return list_page(call, view.scan(AllowedName), _allowed)
 
 
 @routes.post("/names/allowed", allow=WRITE)
@@ -83,30 +82,26 @@ async def disallow(call: Call) -> object:
 
 @routes.get("/names/clashes", allow=READ)
 @Spec(returns="[{repository: str, name: str, clash: str, state: str, source: str}]", paginated=True)
-async def clashes(call: Call) -> StreamResponse:
+async def clashes(hub: Hub) -> object:
     """Hosted and former package names that exist at the upstream, or could not be checked yet."""
-    with call.hub.store.view() as view:
+    with hub.store.view() as view:
         conflicts = upstream_names.list_conflicts(view)
-    return list_response(
-        call,
-        conflicts,
-        lambda each: asdict(each) | {"source": call.hub.source_of(PUBLIC, each.name).value},
-    )
+    return [asdict(each) | {"source": hub.source_of(PUBLIC, each.name).value} for each in conflicts]
 
 
 @routes.get("/names/withheld", allow=READ)
 @Spec(returns="[{name: str}]", paginated=True)
-async def list_withheld(call: Call) -> StreamResponse:
+async def list_withheld(hub: Hub) -> object:
     """Cached upstream packages that a local package or a reservation withholds."""
-    return list_response(call, [{"name": name} for name in await name_changes.withheld(call.hub)])
+    return [{"name": name} for name in await name_changes.withheld(hub)]
 
 
 @routes.get("/names/reserved", allow=READ)
 @Spec(returns="[{pattern: str, created_at: time}]", paginated=True)
-async def list_reserved(call: Call) -> StreamResponse:
+async def list_reserved(call: Call) -> object:
     """List the name patterns that are never fetched from the upstream."""
     with call.hub.store.view() as view:
-        return list_response(
+        return list_page(
             call,
             [
                 {"pattern": row.pattern, "created_at": row.created_at}

@@ -21,7 +21,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import BYTES, Query, Spec, json_response
+from hexhub.sites.operator.framework.specs import BYTES, Query, Scope, Spec, json_response
 from hexhub.sites.shared.projects import projects_locks
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
@@ -32,8 +32,13 @@ EXPORT = {"export": str, "repository": str}
 routes = Routes(operator_pipeline)
 
 
+# An export stays on one node, because a lagging one could report a new release as removed.
 @routes.post("/package-export", allow=WRITE)
-@Spec(returns="{export: str, public_key: str, repositories: {'*': [str]}, with_removals: [str]}")
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns="{export: str, public_key: str, repositories: {'*': [str]}, with_removals: [str]}",
+)
 async def start(
     call: Call, *, repository: str | None, include_blocked: bool, previous: str | None
 ) -> object:
@@ -58,7 +63,12 @@ async def start(
 
 
 @routes.post("/package-export/lock", allow=READ)
-@Spec(returns="[{repository: str, name: str, version: str, checksum: str|null}]", upload=True)
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns="[{repository: str, name: str, version: str, checksum: str|null}]",
+    upload=True,
+)
 async def list_locked(
     call: Call, *, file: Query[str | None], repository: Query[str | None]
 ) -> object:
@@ -96,6 +106,7 @@ async def list_locked(
 
 @routes.get("/package-export/releases", allow=WRITE)
 @Spec(
+    scope=Scope.NODE_STATE,
     returns="{releases: [{version: str, tarball: str, docs: str|null, blocked: str|null}]}",
     query=EXPORT,
 )
@@ -119,7 +130,7 @@ async def list_releases(call: Call, *, package: Query[str]) -> object:
 
 
 @routes.get("/package-export/object", allow=WRITE)
-@Spec(query=EXPORT, produces=BYTES)
+@Spec(scope=Scope.NODE_STATE, query=EXPORT, produces=BYTES)
 async def read_object(
     call: Call, *, package: Query[str], version: Query[str], checksum: Query[str]
 ) -> StreamResponse:
@@ -143,7 +154,7 @@ async def read_object(
 
 
 @routes.post("/package-export/entry", allow=WRITE)
-@Spec(query=EXPORT, produces=BYTES)
+@Spec(scope=Scope.NODE_STATE, idempotent=True, query=EXPORT, produces=BYTES)
 async def sign_entry(call: Call, *, package: str, versions: list[str]) -> StreamResponse:
     """Return the signed `packages/NAME` with those of `versions` that can be exported."""
     payload = await read_in_thread(
@@ -153,7 +164,12 @@ async def sign_entry(call: Call, *, package: str, versions: list[str]) -> Stream
 
 
 @routes.post("/package-export/lists", allow=WRITE)
-@Spec(returns="{names: str, versions: str, advisories: [object]}", query=EXPORT)
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns="{names: str, versions: str, advisories: [object]}",
+    query=EXPORT,
+)
 async def sign_lists(call: Call, *, packages_: dict[str, str]) -> object:
     """Return the signed `names` and `versions` in Base64, and the advisories as OSV records.
 
@@ -171,6 +187,8 @@ async def sign_lists(call: Call, *, packages_: dict[str, str]) -> object:
 
 @routes.post("/package-export/facts", allow=WRITE)
 @Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
     returns="{format: int, packages: {'*': object}, advisories: [object], is_complete~: bool}",
     query=EXPORT,
 )

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import approvals, secret_scans
@@ -13,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package, Release
 from hexhub.sites.operator.framework.command_jobs import request_key
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.catalog import typed_packages
@@ -85,13 +83,13 @@ async def change_of_package(call: Call) -> object:
     docs_only: bool, approvals: [str], needed: int, staged_at: time, html_url: str}]""",
     paginated=True,
 )
-async def list_staged(call: Call, *, repository: Query[str | None]) -> StreamResponse:
+async def list_staged(call: Call, *, repository: Query[str | None]) -> object:
     """List releases awaiting approval, optionally in one `repository`."""
     with call.hub.store.view() as view:
         rows = [approvals.current(view, row) for row in approvals.list_stored(view, repository)]
         if repository and repository != PUBLIC and view.get(Organization, repository) is None:
             responses.prepend_message(call, f"warning: there is no repository {repository[:100]}")
-    return list_response(
+    return list_page(
         call,
         [
             {
@@ -135,11 +133,11 @@ async def decide(call: Call, *, reason: str | None) -> object:
     scanned_at: time}]""",
     paginated=True,
 )
-async def list_findings(call: Call, *, repository: Query[str | None]) -> StreamResponse:
+async def list_findings(call: Call, *, repository: Query[str | None]) -> object:
     """List releases with secret scan findings or an incomplete scan."""
     with call.hub.store.view() as view:
         found = list(secret_scans.flagged_scans(view, repository))
-    return list_response(
+    return list_page(
         call,
         [
             {"repository": row.repository, "package": row.package, "version": row.version}
@@ -149,8 +147,8 @@ async def list_findings(call: Call, *, repository: Query[str | None]) -> StreamR
     )
 
 
-@routes.post("/secrets/scan", allow=WRITE)
-@Spec(returns="{job: str}", status=202, may_be_empty=("repository", "package"))
+@routes.post("/secrets/scan", allow=WRITE)  # a retry finds its job by the idempotency key
+@Spec(idempotent=True, returns="{job: str}", status=202, may_be_empty=("repository", "package"))
 async def scan(call: Call, *, repository: str | None, package: str | None) -> object:
     """Start a background secret scan of all releases, or those of one package."""
     hub = call.hub

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.catalog import quotas
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Quota
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 
@@ -31,10 +29,10 @@ def _shown(quota: Quota) -> dict[str, object]:
 
 @routes.get("/quotas", allow=READ)
 @Spec(returns=[QUOTA], paginated=True)
-async def list_all(call: Call) -> StreamResponse:
+async def list_all(call: Call) -> object:
     """Every repository that has a quota."""
     with call.hub.store.view() as view:
-        return list_response(call, view.scan(Quota), _shown)
+        return list_page(call, view.scan(Quota), _shown)
 
 
 @routes.put("/quotas/{repository}", allow=WRITE)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners
@@ -18,7 +16,7 @@ from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package, Removed
-from hexhub.sites.operator.framework.paging import list_response, table_response
+from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 
@@ -33,15 +31,15 @@ PACKAGE = "/repos/{repository}/packages/{name}"
 
 
 @routes.get("/packages", allow=READ)
-@Spec(returns=[SUMMARY], query={"after": str | None}, paginated=True)
-async def list_packages(call: Call, *, repository: Query[str | None]) -> StreamResponse:
+@Spec(job="package list", returns=[SUMMARY], query={"after": str | None}, paginated=True)
+async def list_packages(call: Call, *, repository: Query[str | None]) -> object:
     """Every package, or those of one `repository`, with versions, owners and downloads."""
     store = call.hub.store
     with store.view() as view:
         if repository not in (None, PUBLIC) and view.get(Organization, repository or "") is None:
             raise NotFound(f"there is no repository {repository}")
     prefix = (repository,) if repository else ()
-    return await table_response(call, Package, lambda view, row: _shown(view, row, call), *prefix)
+    return await table_page(call, Package, lambda view, row: _shown(view, row, call), *prefix)
 
 
 @routes.get(PACKAGE, allow=READ)
@@ -64,7 +62,7 @@ async def show_package(call: Call) -> object:
 
 @routes.get(f"{PACKAGE}/versions", allow=READ)
 @Spec(returns="[str]", paginated=True)
-async def versions(call: Call) -> StreamResponse:
+async def versions(call: Call) -> object:
     """The published, staged and expired versions of a package, newest first."""
     key = call.path["repository"], call.path["name"]
 
@@ -74,7 +72,7 @@ async def versions(call: Call) -> StreamResponse:
 
     if not (found := await table_scans.read_in_thread(call.hub.store, read)):
         raise NotFound
-    return list_response(call, found)
+    return list_page(call, found)
 
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
@@ -93,7 +91,9 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
 
 
 @routes.post(f"{PACKAGE}/remove", allow=WRITE)
-@Spec(returns="{repository: str, name: str, erasure_problem~: str}")
+@Spec(
+    job="package remove", opt_in=True, returns="{repository: str, name: str, erasure_problem~: str}"
+)
 async def remove_package(call: Call, *, reason: str) -> object:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
@@ -127,8 +127,10 @@ async def remove_owner(call: Call) -> object:
 
 @routes.post(f"{PACKAGE}/move", allow=WRITE)
 @Spec(
+    job="package move",
+    opt_in=True,
     returns="""{repository: str, name: str, owners: [str], publishers: [str], dropped: [str],
-    rules~: [str], managed~: [str], warnings: [str]}"""
+    rules~: [str], managed~: [str], warnings: [str]}""",
 )
 async def move(call: Call, *, to: str) -> object:
     """Move a package to another repository, with its deny rules."""
@@ -200,7 +202,7 @@ async def _preview(call: Call) -> dict[str, object]:
 
 
 @routes.post("/orgs/{organization}/remove", allow=WRITE)
-@Spec(returns=EXTENT)
+@Spec(job="org delete", returns=EXTENT)
 async def remove_organization(call: Call, *, reason: str) -> object:
     """Remove an organization with its packages, members and keys."""
     removed = await _preview(call)

@@ -62,6 +62,7 @@ def _index(view: View) -> StreamResponse:
 
 @routes.get("/retention/{repository}", allow=READ)
 @Spec(
+    job="retention show",
     returns={"effective": EFFECTIVE, "going=expiring": "{'*': [str]}"},
     query={"package": str | None},
 )
@@ -82,6 +83,7 @@ async def show(call: Call) -> object:
 
 @routes.put("/retention/{repository}", allow=WRITE)
 @Spec(
+    job="retention set",
     returns={"rules": RETENTION, "going=expiring": "{'*': [str]}"},
     body={"keep": int | None, "keep_days": int | None, "only": str | None, "dry_run": bool},
     query={"package": str | None},
@@ -107,7 +109,13 @@ async def remove(call: Call) -> object:
 
 
 @routes.post("/retention/{repository}/run", allow=WRITE)
-@Spec(returns="{gone=deleted: {'*': [str]}}", query={"package": str | None}, audit=True)
+@Spec(
+    job="retention run",
+    stoppable=True,
+    returns="{gone=deleted: {'*': [str]}}",
+    query={"package": str | None},
+    audit=True,
+)
 async def run(call: Call) -> object:
     """Run a retention policy now, and report the releases that it expired."""
     store, where = call.hub.store, _place(call)

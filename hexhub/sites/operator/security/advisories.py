@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from aiohttp.web import StreamResponse
-
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations
@@ -17,7 +15,7 @@ from hexhub.formats.advisories import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Advisory
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.catalog import typed_packages
@@ -84,9 +82,9 @@ async def _review(call: Call, ids: list[str], only: set[str] | None) -> dict[str
     sources: [str]}]""",
     paginated=True,
 )
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """Every stored advisory."""
-    return list_response(call, await table_scans.read_in_thread(call.hub.store, _summarize))
+    return list_page(call, await table_scans.read_in_thread(call.hub.store, _summarize))
 
 
 def _summarize(view: View) -> list[dict[str, object]]:
@@ -105,13 +103,13 @@ def _summarize(view: View) -> list[dict[str, object]]:
 
 @routes.get("/accepted-advisories/{organization}", allow=READ)
 @Spec(returns=[ACCEPTANCE], paginated=True)
-async def list_accepted(call: Call, *, project: Query[str | None]) -> StreamResponse:
+async def list_accepted(call: Call, *, project: Query[str | None]) -> object:
     """The accepted advisories of an organization, or those that apply to its `project`."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
         rows = accepted_advisories.of_organization(view, name)
     chosen = [row for row in rows if not project or row.project in ("", project)]
-    return list_response(call, [acceptance_json(row, call.now) for row in chosen])
+    return list_page(call, [acceptance_json(row, call.now) for row in chosen])
 
 
 def _acceptance_key(call: Call) -> tuple[str, str, str]:

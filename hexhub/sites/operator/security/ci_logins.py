@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.trusted_publishing import ci_logins
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import CiLogin
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 
@@ -31,10 +29,10 @@ def _serialize(row: CiLogin) -> dict[str, object]:
 
 @routes.get(PATH, allow=READ)
 @Spec(returns=[LOGIN], paginated=True)
-async def list_logins(call: Call) -> StreamResponse:
+async def list_logins(call: Call) -> object:
     """List the logins of a CI provider that are mapped to accounts."""
     with call.hub.store.view() as view:
-        return list_response(call, ci_logins.list_all(view, call.path["name"]), _serialize)
+        return list_page(call, ci_logins.list_all(view, call.path["name"]), _serialize)
 
 
 @routes.post(PATH, allow=WRITE)

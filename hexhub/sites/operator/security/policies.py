@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.accounts import organizations
 from hexhub.domain.rules import policies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 
@@ -19,11 +17,11 @@ POLICY = "{name: str, description: str|null, visibility: str, repositories: [obj
 
 @routes.get("/orgs/{organization}/policies", allow=READ)
 @Spec(returns=[POLICY], paginated=True)
-async def index(call: Call) -> StreamResponse:
+async def index(call: Call) -> object:
     """The policies of an organization."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-        return list_response(call, policies.all_of(view, name), policies.serialize)
+        return list_page(call, policies.all_of(view, name), policies.serialize)
 
 
 @routes.put("/orgs/{organization}/policies/{policy}", allow=WRITE)

@@ -5,16 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, split_package
 from hexhub.domain.rules import release_rules
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Organization, Rule
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
@@ -54,10 +53,10 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
 
 @routes.get("/rules", allow=READ)
 @Spec(returns=[RULE], paginated=True)
-async def list_rules(call: Call) -> StreamResponse:
+async def list_rules(call: Call) -> object:
     """Every rule of every repository."""
     with call.hub.store.view() as view:
-        return list_response(call, release_rules.list_all(view), _rule_json)
+        return list_page(call, release_rules.list_all(view), _rule_json)
 
 
 @routes.post("/rules", allow=WRITE)
@@ -88,16 +87,15 @@ async def add(call: Call) -> object:
 
 @routes.get("/rules/review", allow=READ)
 @Spec(returns=[(RULE, "{suggestions: [str], warnings: [str]}")], paginated=True)
-async def review(call: Call) -> StreamResponse:
+async def review(hub: Hub) -> object:
     """List the rules that miss a likely target."""
-    rules = await table_scans.read_in_thread(call.hub.store, release_rules.list_all)
-    found = zip(rules, await rule_effects.review(call.hub, rules), strict=True)
-    rows = [
+    rules = await table_scans.read_in_thread(hub.store, release_rules.list_all)
+    found = zip(rules, await rule_effects.review(hub, rules), strict=True)
+    return [
         _rule_json(rule) | {"suggestions": match.suggestions, "warnings": match.warnings}
         for rule, match in found
-        if rule_effects.is_probable_mistake(call.hub, rule, match)
+        if rule_effects.is_probable_mistake(hub, rule, match)
     ]
-    return list_response(call, rows)
 
 
 @routes.post("/rules/remove", allow=WRITE)

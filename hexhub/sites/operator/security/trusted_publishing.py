@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.accounts import viewers
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.openid import IssuerUnavailable
 from hexhub.schema import Publisher
-from hexhub.sites.operator.framework.paging import list_response
+from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.catalog import typed_packages
@@ -29,10 +27,10 @@ def _shown(row: Publisher) -> dict[str, object]:
 
 @routes.get("/issuers", allow=READ)
 @Spec(returns="[{name: str, url: str, kind: str}]", paginated=True)
-async def list_issuers(call: Call) -> StreamResponse:
+async def list_issuers(call: Call) -> object:
     """Every issuer whose jobs may publish."""
     with call.hub.store.view() as view:
-        return list_response(call, issuers.list_all(view), issuers.serialize)
+        return list_page(call, issuers.list_all(view), issuers.serialize)
 
 
 @routes.post("/issuers", allow=WRITE)
@@ -69,14 +67,14 @@ async def test_issuer(call: Call) -> object:
 
 @routes.get("/publishers/{repository}/{package}", allow=READ)
 @Spec(returns=[PUBLISHER], paginated=True)
-async def list_publishers(call: Call) -> StreamResponse:
+async def list_publishers(call: Call) -> object:
     """The publishers of a package."""
     package = call.path["repository"], call.path["package"]
     with call.hub.store.view() as view:
         rows = publishers.of_package(view, *package)
     if not rows:
         await typed_packages.suggest_in_header(call, viewers.UNRESTRICTED, *package)
-    return list_response(call, rows, _shown)
+    return list_page(call, rows, _shown)
 
 
 @routes.post("/publishers/{repository}/{package}", allow=WRITE)

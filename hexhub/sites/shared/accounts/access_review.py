@@ -14,13 +14,3 @@ async def of_user(call: Call, username: str) -> dict[str, Any]:
     return await table_scans.read_in_thread(
         call.hub.store, access_review.of_user, username, call.now
     )
-
-
-async def of_public_packages(call: Call) -> list[dict[str, object]]:
-    """Return each organization's public packages, their rules and their non-member owners."""
-    return await table_scans.read_in_thread(call.hub.store, access_review.of_public_packages)
-
-
-async def concerns(call: Call) -> list[access_review.Concern]:
-    """Return the keys and other grants that their creator is no longer permitted to create."""
-    return await table_scans.read_in_thread(call.hub.store, access_review.concerns, call.now)

@@ -131,12 +131,12 @@ def _upstream(hub: Hub) -> dict[str, object]:
     }
 
 
-async def components(call: Call) -> Result:
+async def components(hub: Hub) -> Result:
     """Return the health of each component."""
-    state = call.hub.node.status()
-    missing = await _not_ready_reason(call.hub)
-    writable = await call.hub.storage.writable()
-    room = state.disk_free >= call.hub.node.settings.disk_reserve and not state.disk_read_only
+    state = hub.node.status()
+    missing = await _not_ready_reason(hub)
+    writable = await hub.storage.writable()
+    room = state.disk_free >= hub.node.settings.disk_reserve and not state.disk_read_only
     return (
         {
             "status": "degraded" if missing else "ok",
@@ -144,8 +144,8 @@ async def components(call: Call) -> Result:
             **({"reason": missing} if missing else {}),
             "parts": {
                 "cluster": {
-                    "ok": state.quorum and call.hub.state.is_active,
-                    "state": call.hub.state.current.name,
+                    "ok": state.quorum and hub.state.is_active,
+                    "state": hub.state.current.name,
                     "role": state.role,
                     **(
                         {"refused": cluster_members.describe_rejected_peers(state)}
@@ -153,20 +153,20 @@ async def components(call: Call) -> Result:
                         else {}
                     ),
                 },
-                "tables": {"ok": room and not _table_problem(call.hub), "applied": state.applied},
+                "tables": {"ok": room and not _table_problem(hub), "applied": state.applied},
                 "storage": {
-                    "ok": writable and call.hub.storage.damaged == 0,
+                    "ok": writable and hub.storage.damaged == 0,
                     "writable": writable,
-                    **_storage_diagnosis(call.hub),
-                    "damaged": call.hub.storage.damaged,
-                    "missing": call.hub.storage.damage.missing,
-                    "ownership": call.hub.files.collector.ownership.status.state,
-                    "behind": call.hub.storage.behind,
-                    **storage_sharing.health(call.hub),
+                    **_storage_diagnosis(hub),
+                    "damaged": hub.storage.damaged,
+                    "missing": hub.storage.damage.missing,
+                    "ownership": hub.files.collector.ownership.status.state,
+                    "behind": hub.storage.behind,
+                    **storage_sharing.health(hub),
                 },
-                **_backups(call.hub),
-                **_lost_data(call.hub),
-                **_upstream(call.hub),
+                **_backups(hub),
+                **_lost_data(hub),
+                **_upstream(hub),
             },
         },
         503 if missing else 200,

@@ -310,7 +310,8 @@ def test_declarations_match_the_handlers():
         assert not re.search(r"(body|query)\.get\(|flag\(call", source), "declare a parameter"
         if route.allow is not LOCAL:
             assert (spec.returns != "any") == (spec.produces == hubs.JSON), route
-        assert spec.paginated == ("list_response(" in source or "table_response(" in source), route
+        paginates_itself = "list_page(" in source or "table_page(" in source
+        assert paginates_itself == (spec.paginated and spec.read is None), route
         assert route.allow.operator, route
         assert "OPERATOR" not in source, route
 
