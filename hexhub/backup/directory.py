@@ -12,12 +12,13 @@ from pathlib import Path
 from cluster import Node
 from hexhub.backup import Progress, catalog, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
-from hexhub.backup.folder import BackupFolder, run_in_thread
+from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.restore import Backup, FileBackup
 from hexhub.backup.schedule import RETRY_S, IncompleteBackup, Schedule
+from hexhub.backup.threads import run_in_thread
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import describe

@@ -2,34 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import stat
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TypeVar
 
 from cluster.files import sync_directory_if_possible
 from hexhub.backup import PART, Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import manifest
+from hexhub.backup.threads import run_in_thread
 from hexhub.errors import HubError
 from hexhub.storage import marker_files
 
 MARKERS = ".hexhub-backup"
 EMPTY_BACKUP_BYTES_MAX = 1 << 20
 """A larger backup from before 0.4.0 is assumed to have releases, and is not unpacked."""
-T = TypeVar("T")
-_THREADS = ThreadPoolExecutor(4, "backup-folder")
-
-
-async def run_in_thread(function: Callable[..., T], *arguments: object) -> T:
-    """Access a backup directory. A mount that hangs must not occupy the threads of requests."""
-    return await asyncio.get_running_loop().run_in_executor(_THREADS, function, *arguments)
 
 
 class BackupFolder:

@@ -31,9 +31,9 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
-from hexhub.backup.folder import run_in_thread
 from hexhub.backup.part_file import PartFile
 from hexhub.backup.reserve import Reserve
+from hexhub.backup.threads import run_in_thread
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings

@@ -14,8 +14,8 @@ import structlog
 from cluster import Node, Store
 from hexhub import __version__
 from hexhub.backup.archive_schedule import ArchiveSchedule
-from hexhub.backup.incremental.directory_schedule import IncrementalDirectorySchedule
 from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.incremental_schedule import IncrementalDirectorySchedule
 from hexhub.backup.replacement import has_replaced_data
 from hexhub.backup.schedule import Schedule
 from hexhub.clock import SYSTEM_CLOCK, Clock

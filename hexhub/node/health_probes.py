@@ -12,9 +12,9 @@ from typing import TypeAlias
 
 from cluster import DiskReadOnly, Node
 from hexhub.backup.directory import DirectorySchedule
-from hexhub.backup.folder import run_in_thread
 from hexhub.backup.incremental.bucket import BucketUnavailable
 from hexhub.backup.schedule import Schedule
+from hexhub.backup.threads import run_in_thread
 from hexhub.errors import StorageFull
 from hexhub.health import reports
 from hexhub.hub import Hub

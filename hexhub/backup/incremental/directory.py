@@ -17,9 +17,9 @@ from typing import BinaryIO
 
 from cluster.files import sync_directory_if_possible
 from hexhub.backup import PART, catalog
-from hexhub.backup.folder import run_in_thread
 from hexhub.backup.incremental.backend import BLOBS, Backend, BlobKey
 from hexhub.backup.reserve import Reserve
+from hexhub.backup.threads import run_in_thread
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged

@@ -15,12 +15,13 @@ import click
 from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.directory import open_backup
-from hexhub.backup.folder import BackupFolder, run_in_thread
+from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.backend import BLOBS, INTENTS
 from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.restore import Backup
+from hexhub.backup.threads import run_in_thread
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options

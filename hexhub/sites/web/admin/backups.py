@@ -9,8 +9,8 @@ from aiohttp.web import StreamResponse
 from hexhub.backup import InvalidBackup
 from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.directory import DirectorySchedule
-from hexhub.backup.folder import run_in_thread
 from hexhub.backup.schedule import Schedule, require_schedule
+from hexhub.backup.threads import run_in_thread
 from hexhub.domain.core import audit
 from hexhub.domain.operations import backups
 from hexhub.errors import HubError, MemberTooOld, NotFound, Unavailable
