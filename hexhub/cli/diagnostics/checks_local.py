@@ -195,7 +195,7 @@ def check_certificate(config: Config) -> Iterator[Finding]:
         context.load_cert_chain(config.tls_cert, config.tls_key, password="")
     except (OSError, ValueError) as error:
         yield Finding(
-            "certificate", "bad", f"TLS_CERT and HEXHUB_TLS_KEY: {error}", "renew both files"
+            "certificate", "bad", f"HEXHUB_TLS_CERT and HEXHUB_TLS_KEY: {error}", "renew both files"
         )
         return
     left = (found.not_valid_after_utc - now()).days
