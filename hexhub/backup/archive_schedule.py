@@ -48,7 +48,9 @@ class ArchiveSchedule(DirectorySchedule):
         except OSError as error:
             if error.errno not in NO_SPACE:
                 raise
-            raise OSError(error.errno, f"{error.strerror}: {self._advice}") from error
+            raise OSError(
+                error.errno, f"{error.strerror} ({self.folder}): {self._advice}"
+            ) from error
         missing, omitted = set(map(bytes.fromhex, written[0].missing)), len(written[0].omitted)
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
@@ -60,11 +62,13 @@ class ArchiveSchedule(DirectorySchedule):
 
     @property
     def _advice(self) -> str:
-        switch = "" if self.tables_only else "set HEXHUB_BACKUP_TYPE=incremental, "
-        return f"{switch}lower HEXHUB_BACKUP_KEEP, or enlarge the volume of {self.folder}"
+        # In this order, because the archives are no longer pruned after the switch.
+        switch = ". After the next backup, set HEXHUB_BACKUP_TYPE=incremental"
+        room = "lower HEXHUB_BACKUP_KEEP, or enlarge the volume"
+        return room if self.tables_only else room + switch
 
     def _reserve(self, source: write.Source) -> Reserve:
-        return replace(super()._reserve(source), advice=f"To make room, {self._advice}")
+        return replace(super()._reserve(source), advice=f"Either {self._advice}")
 
     async def _begin(self, source: write.Source) -> BackupFolder:
         folder = await self._open_for_backup(source)
@@ -85,7 +89,7 @@ class ArchiveSchedule(DirectorySchedule):
             if needed > (room := await self._measure_room(source)):
                 raise StorageFull(
                     f"the archive was skipped: it needs at least {format_size(needed)}, but there "
-                    f"is space for {format_size(int(room))}. To make room, {self._advice}"
+                    f"is space for {format_size(int(room))} in {self.folder}. Either {self._advice}"
                 )
 
     async def forecast_space(self, source: write.Source) -> str | None:

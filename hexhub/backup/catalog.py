@@ -161,7 +161,7 @@ def select(
     ordered = entries[::-1]
     candidates = [each for each in ordered if at is None or each.at <= at]
     for skipped, entry in enumerate(candidates):
-        # Incremental backups share their blobs, so no earlier one has what a later one lacks.
+        # Earlier incremental backups lack the same blobs, and an archive may be months old.
         if entry.complete or entry.is_incremental or include_incomplete:
             return entry, skipped
     if candidates:

@@ -23,11 +23,11 @@ from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.schedule import RESCAN_EVERY
 from hexhub.backup.incremental.upload import Uploader
+from hexhub.backup.read import Summary
 from hexhub.backup.schedule import require_complete
 from hexhub.domain.operations.backups import Outcome
-from hexhub.errors import HubError, NotFound, StorageFull
+from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import for_each
-from hexhub.storage.damage import Damaged
 from hexhub.storage.marker_files import NO_SPACE
 
 CHECK_CONCURRENCY = 2
@@ -62,6 +62,13 @@ class IncrementalDirectorySchedule(DirectorySchedule):
                     if not await self._free_space(backend, lease, source):
                         raise StorageFull(await self._describe_shortage()) from error
 
+    async def verify(self, name: str, progress: Progress) -> Summary:
+        began_at, self._check_began_at = self._check_began_at, None  # a failure repeats the check
+        summary = await super().verify(name, progress)
+        if not (summary.missing or summary.omitted):
+            self._check_began_at = began_at
+        return summary
+
     async def _upload(
         self,
         backend: BackupDirectory,
@@ -92,7 +99,7 @@ class IncrementalDirectorySchedule(DirectorySchedule):
                 return
             try:
                 await backend.verify(checksum)
-            except (NotFound, Damaged):
+            except (NotFound, Unavailable):  # also a file that root has put there
                 corrupt.append(checksum)
                 stored.mark_corrupt(checksum)
             else:
@@ -127,7 +134,8 @@ class IncrementalDirectorySchedule(DirectorySchedule):
         """Delete the failed run's blobs and the expired backups. Returns whether any had expired."""
         stored, before = Inventory(), await backend.entries()
         await stored.load(backend)
-        await self._prune(backend, lease, stored, source, source.now())
+        if problem := await self._prune(backend, lease, stored, source, source.now()):
+            raise StorageFull(f"No space left for the backup in {self.folder}, and {problem}")
         return len(await backend.entries()) < len(before)
 
     async def _describe_shortage(self) -> str:
@@ -145,6 +153,6 @@ async def _describe_unreplaced(
         return None
     path = backend.at_generation(keys[0].generation).locate_blob(keys[0].checksum.hex())
     return (
-        f"corrupt files of earlier backups that the hub cannot replace: {len(keys)}, such as {path}. "
+        f"corrupt or unreadable files of earlier backups that the hub cannot replace: {len(keys)}, such as {path}. "
         "Check the disk, and replace the file from a copy of the backups, or delete it"
     )

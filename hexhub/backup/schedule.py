@@ -19,7 +19,7 @@ import structlog
 
 from cluster import ClusterError, Node
 from hexhub.backup import Progress, assignment, ignore_progress
-from hexhub.backup.catalog import Entry
+from hexhub.backup.catalog import MANIFESTS, Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.read import Summary
 from hexhub.backup.write import Source
@@ -48,6 +48,8 @@ class IncompleteBackup(HubError):
         super().__init__(
             f"{name} is missing {missing} of its objects{f' ({named})' if labels else ''}: "
             "run `hexhub storage verify --deep --repair`"
+            + ", or `hexhub mirror evict`"
+            * any(each.startswith("mirror ") for each in labels)
         )
         self.name, self.omitted = name, omitted
 
@@ -207,7 +209,8 @@ class Schedule(ABC):
         async with self._attempt(source):
             outcome = await self._create(source, count, rescan)
             self.last_failure = None
-            structlog.get_logger().info("backup created", path=f"{self.location}/{outcome.file}")
+            path = f"{self.location}/{MANIFESTS if self.incremental else ''}{outcome.file}"
+            structlog.get_logger().info("backup created", path=path)
             await _record(source, outcome)
             return outcome
 

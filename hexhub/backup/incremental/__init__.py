@@ -7,6 +7,7 @@
     manifests/hexhub-TIME.json      one per backup, written after everything that it references
     .hexhub-backup/                 ownership markers
     blobs/ID.part                   in a directory, a file that is being written
+    latest-manifest                 in a directory, the name of the newest manifest
 
 A manifest lists pages. A page lists table chunks and the objects that their rows reference. A
 changed row therefore costs one chunk, one page and the manifest.

@@ -20,7 +20,7 @@ from hexhub.backup import PART, catalog
 from hexhub.backup.incremental.backend import BLOBS, Backend, BlobKey
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.threads import run_in_thread
-from hexhub.errors import NotFound
+from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_errors import is_unreadable
@@ -29,6 +29,8 @@ from hexhub.storage.local import CHUNK
 PRUNING_ROOM = 1 << 20
 """Blobs leave this much free, because deleting one begins with writing a tombstone."""
 GROUPS_PER_CALL = 16
+LATEST = "latest-manifest"
+"""Names the newest manifest. rsync copies this file first, and the manifests last."""
 _TEMPORARY = re.compile(rf"[0-9a-f]{{32}}\{PART}")
 _GROUP = re.compile(r"[0-9a-f]{3}")
 
@@ -63,7 +65,9 @@ class BackupDirectory(Backend):
         return await run_in_thread(self._open, checksum)
 
     def _open(self, checksum: bytes) -> _FileBlob:
-        if not (keys := self._list_keys([checksum.hex()[:3]], checksum)):
+        with _reading(self._blobs / (group := checksum.hex()[:3])):
+            keys = self._list_keys([group], checksum)
+        if not keys:
             raise NotFound
         # The newest generation is the one that a backup has checked or replaced.
         path = Path(self.at_generation(max(keys).generation).locate_blob(checksum.hex()))
@@ -90,6 +94,16 @@ class BackupDirectory(Backend):
     async def delete_blob(self, checksum: bytes) -> bool:
         await self._delete_key(self.locate_blob(checksum.hex()))
         return True
+
+    async def write_manifest(self, name: str, data: bytes) -> None:
+        await super().write_manifest(name, data)
+        await self._write_key(self._key_of(LATEST), name.encode())
+
+    async def find_absent_manifest(self) -> catalog.Entry | None:
+        """Return the newest finished backup, if this directory lacks its manifest."""
+        name = await self._read_key(self._key_of(LATEST), CHUNK) or b""
+        entry = catalog.parse_name(name.decode(errors="replace"), catalog.MANIFEST_SUFFIX)
+        return None if entry in await self.entries() else entry
 
     async def delete_temporary_files(self) -> None:
         """Delete the files of killed processes. Call this while holding the lease."""
@@ -179,6 +193,6 @@ def _reading(path: Path) -> Iterator[None]:
     except FileNotFoundError:
         raise NotFound from None
     except OSError as error:
-        if is_unreadable(error) and not isinstance(error, PermissionError):
-            raise Damaged(f"{path} cannot be read: {error.strerror}") from None
-        raise
+        is_lost = is_unreadable(error) and not isinstance(error, PermissionError)
+        kind = Damaged if is_lost else Unavailable
+        raise kind(f"{path} cannot be read: {error.strerror}") from None

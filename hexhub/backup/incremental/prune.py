@@ -75,7 +75,7 @@ async def prune(
         for each in set(intents).difference(entries)
         if each in select_retained(sorted([*own, each]), now, days)
     }
-    pages = {page for each in retained for page in manifests[each].pages}
+    pages = {page: each for each in retained for page in manifests[each].pages}
     manifests.clear()
     needed = await _mark(backend, pages, announced)
     # Manifests go first, so that an interruption never leaves one without its blobs.
@@ -90,7 +90,7 @@ async def prune(
         await stored.delete(backend, lease, keys)
 
 
-async def _mark(backend: Backend, pages: set[bytes], announced: set[Entry]) -> ChecksumSet:
+async def _mark(backend: Backend, pages: dict[bytes, Entry], announced: set[Entry]) -> ChecksumSet:
     """The blobs of the retained backups, which have these pages, and of the announced ones."""
     announced_pages: set[bytes] = set()
     needed = ChecksumSet()
@@ -101,15 +101,16 @@ async def _mark(backend: Backend, pages: set[bytes], announced: set[Entry]) -> C
     async def mark_page(checksum: bytes) -> None:
         try:
             page = await backend.read_page(checksum)
-        except InvalidBackup:
+        except InvalidBackup as error:
             if checksum in pages:
-                raise
+                path = pages[checksum].path
+                raise InvalidBackup(f"delete {path}, which cannot be restored: {error}") from None
             return  # the intent itself arrived too late, so its writer sent no manifest
         referenced = split_checksums(checksum + page.chunks + page.objects)
         await time_slices.gather(map(needed.add, referenced))
 
     await for_each(announced, mark_intent)
-    await for_each(pages | announced_pages, mark_page)
+    await for_each(pages.keys() | announced_pages, mark_page)
     return needed
 
 

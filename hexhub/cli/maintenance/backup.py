@@ -174,8 +174,8 @@ def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
         if lacking := len(value["missing"]) + value["lost_files"]:
             raise Failed(
                 f"objects that are missing or corrupt in the backup: {lacking}. If this is a copy, "
-                "copy the whole directory again. Otherwise, run `hexhub backup run --rescan` on a "
-                "hub that still has them",
+                "copy the directory again, with `rsync --checksum`. Otherwise, run "
+                "`hexhub backup run --rescan` on a hub that still has them",
                 ExitCode.PARTIAL,
             )
     elif isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
@@ -364,9 +364,10 @@ def verify(
     With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
     10: objects are missing from the backup in a directory or bucket.
     """
+    selection = Selection(file, at, include_incomplete)
 
     async def check() -> dict[str, Any]:
-        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+        async with selection.open(options) as (name, found):
             if passphrase_file is not None and found.header.secrets == "wrapped":
                 passphrase = _passphrase(passphrase_file)
                 if root := read.decrypt_root_secret(found.header, found.secret, passphrase):
@@ -389,6 +390,7 @@ def verify(
             ExitCode.CORRUPT,
         )
     _report_missing(file, value)
+    selection.require_newest()
 
 
 @backup.command("restore", target=DATA_DIR)
@@ -429,9 +431,10 @@ def restore(
     """
     inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
     job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)
+    selection = Selection(file, at, include_incomplete)
 
     async def work() -> dict[str, Any]:
-        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+        async with selection.open(options) as (name, found):
             checked = await job.run(found)
         return _describe_backup(name, checked) | {
             "data_dir": str(options.config.data_dir),
@@ -449,6 +452,7 @@ def restore(
         text += "\nIf this hub replaces the original, then run `hexhub takeover`."
     show(value, as_json, text)
     _report_missing(file, value)
+    selection.require_newest()
 
 
 COMMANDS = (backup,)

@@ -16,12 +16,10 @@ from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.directory import open_backup
 from hexhub.backup.folder import BackupFolder
-from hexhub.backup.incremental.backend import BLOBS, INTENTS
 from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.restore import Backup
-from hexhub.backup.threads import run_in_thread
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options
@@ -47,13 +45,24 @@ class LocationType(click.Path):
             self.fail(str(error), param, ctx)
 
 
-@dataclass(frozen=True)
+@dataclass
 class Selection:
     """The backup that the arguments of a command describe."""
 
     location: Path | S3Url
     at: datetime | None
     include_incomplete: bool
+    absent: catalog.Entry | None = None
+    """The backup that `open` would have selected, if the directory had its manifest."""
+
+    def require_newest(self) -> None:
+        """Raise Failed for an incomplete copy. Call it last, so that it never blocks a restore."""
+        if self.absent:
+            raise Failed(
+                f"{self.location} lacks its newest backup, {self.absent.path}, so an earlier one "
+                "was used: copy the whole directory again, or select a backup with --at",
+                ExitCode.PARTIAL,
+            )
 
     @asynccontextmanager
     async def open(self, options: Options) -> AsyncIterator[tuple[str, Backup]]:
@@ -66,8 +75,11 @@ class Selection:
                 yield f"{location}/{entry.path}", backup
             return
         if location.is_dir():
-            await _warn_about_absent_manifest(location)
-            location /= (await self._choose(BackupFolder(location))).path
+            entry = await self._choose(BackupFolder(location))
+            absent = await BackupDirectory(location).find_absent_manifest()
+            if absent and entry.at < absent.at <= (self.at or absent.at):
+                self.absent = absent
+            location /= entry.path
         elif self.at is not None:
             raise Failed("--at requires a directory or an S3 URL instead of a file", ExitCode.USAGE)
         yield str(location), await open_backup(location)
@@ -90,6 +102,11 @@ class Selection:
                 "Add --include-incomplete to use the newest one.",
                 err=True,
             )
+        archives = [each for each in entries if each.complete and not each.is_incremental]
+        if archives and entry.is_incremental and not entry.complete:
+            click.echo(f"note: {archives[-1].name} may have the missing objects", err=True)
+        if headers[entry] is None and len(entries) > 1:
+            click.echo("note: to select an earlier backup, add --at TIME", err=True)
         if rival := catalog.find_rival(headers, entry, owner):
             click.echo(
                 f"warning: using {entry.name}, whose hub had no releases. {rival.name} is from "
@@ -98,19 +115,6 @@ class Selection:
                 err=True,
             )
         return entry
-
-
-async def _warn_about_absent_manifest(folder: Path) -> None:
-    """An interrupted copy may have only older backups, which would pass for the newest."""
-    backend = BackupDirectory(folder)
-    manifests, intents = await backend.entries(), await backend.entries(INTENTS)
-    has_only_blobs = not manifests and await run_in_thread((folder / BLOBS).is_dir)
-    if has_only_blobs or intents[-1:] > manifests[-1:]:
-        click.echo(
-            f"warning: the newest incremental backup in {folder} has no manifest, so it is "
-            "unfinished or was not copied completely. If this is a copy, copy the directory again",
-            err=True,
-        )
 
 
 async def list_entries(options: Options, location: Path | S3Url) -> list[catalog.Entry]:
@@ -143,4 +147,5 @@ def execute(action: str, work: Coroutine[Any, Any, T]) -> T:
             f"{action} failed: {error}", ExitCode.UNAVAILABLE if unreachable else ExitCode.FAILURE
         ) from None
     except OSError as error:
-        raise Failed(f"{action} failed: {error.strerror or error}") from None
+        path = f": {error.filename}" if error.filename else ""
+        raise Failed(f"{action} failed: {error.strerror or error}{path}") from None

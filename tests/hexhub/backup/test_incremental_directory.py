@@ -1,9 +1,12 @@
 """Incremental backups in a directory: copies, damage, space, and archives beside them."""
 
+import errno
 import shutil
+from pathlib import Path
 
 import pytest
 
+from hexhub.backup import ignore_progress
 from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.incremental.directory import PRUNING_ROOM
 from hexhub.backup.ownership import NotOwner
@@ -48,9 +51,47 @@ async def test_a_copy_without_any_one_file_fails_verification(site):
     assert (await site.offline("verify")).code == 0
 
 
-async def test_a_copy_without_the_newest_manifest_warns(site):
-    (site.folder / "manifests" / (await site.back_up()).file).unlink()
-    assert "was not copied completely" in (await site.offline("verify")).err
+async def test_a_copy_without_the_newest_manifest_is_reported_and_still_restores(site, tmp_path):
+    earlier, name = site.hub.now().isoformat(), (await site.back_up()).file
+    for folder in ("intents", "manifests"):
+        (site.folder / folder / name).unlink()
+    for command in ("verify", "restore"):
+        output = await site.offline(command)
+        assert (output.code, name in output.err) == (10, True)
+    assert (tmp_path / "new/data/cluster").is_dir()
+    assert (await site.offline("verify", "--at", earlier)).code == 0
+
+
+async def test_a_file_without_permissions_is_named_and_replaced(site, monkeypatch):
+    path, open_file = site.blob(CACHED), Path.open
+    inode = path.stat().st_ino
+
+    def refuse(self, *arguments, **options):
+        if self == path and path.stat().st_ino == inode:
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return open_file(self, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", refuse)
+    assert f"{path} cannot be read" in (await site.offline("verify")).err
+    await site.back_up()
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_the_backup_after_a_failed_verification_repairs_it(site):
+    name = (await site.back_up()).file
+    decay(site.blob(site.acorn))
+    assert (await site.schedule.verify(name, ignore_progress)).missing
+    await site.back_up()
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_a_backup_that_stops_pruning_is_named(site):
+    (name,) = site.names()
+    for path in site.folder.glob("blobs/*/*"):
+        path.write_bytes(b"")
+    assert f"delete manifests/{name}" in (await site.back_up()).warning
+    (site.folder / "manifests" / name).unlink()
+    assert (await site.back_up()).warning is None
 
 
 async def test_an_incomplete_restore_names_the_release(site):
@@ -87,7 +128,7 @@ async def test_an_irreparable_object_is_reported_until_its_backups_expire(site):
 
 async def test_the_next_backup_is_whole_after_an_operator_deleted_all_files(site):
     for each in site.folder.glob("[!.]*"):
-        shutil.rmtree(each)
+        shutil.rmtree(each) if each.is_dir() else each.unlink()
     await site.back_up()
     assert (await site.offline("verify")).code == 0
 

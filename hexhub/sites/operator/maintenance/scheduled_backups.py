@@ -94,7 +94,8 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
     except StorageFull as error:  # the same status as for a full disk
         raise Unavailable(f"backup failed: {error}") from None
     except OSError as error:
-        raise Unavailable(f"backup failed: {error.strerror or error}") from None
+        path = f": {error.filename}" if error.filename else ""
+        raise Unavailable(f"backup failed: {error.strerror or error}{path}") from None
     else:
         result |= {"name": outcome.file, "complete": True, "omitted": outcome.omitted}
         result |= {"bytes": outcome.size, "warning": outcome.warning}

@@ -12,6 +12,7 @@ from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.schedule import Schedule, require_schedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.domain.core import audit
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.operations import backups
 from hexhub.errors import HubError, MemberTooOld, NotFound, Unavailable
 from hexhub.http.blobs import Streamed
@@ -152,7 +153,8 @@ def verification_job(schedule: Schedule, name: str) -> Work:
         checked = await schedule.verify(name, progress.step)
         if missing := len(checked.missing) + (0 if schedule.in_bucket else checked.lost_files):
             raise InvalidBackup(
-                f"The backup is incomplete: {pluralize(missing, 'object')} missing."
+                f"The backup is incomplete: {pluralize(missing, 'object')} missing. "
+                f"{abbreviate(sorted(checked.labels.values()))}".rstrip()
             )
         tables_only = checked.header.tables_only
         content = (
