@@ -135,6 +135,7 @@ def publish(
     else:
         if (superseded := tx.get(StagedRelease, repository, name, release.version)) is not None:
             tx.delete(superseded)
+            release = objects.superseding(release, superseded.release)
         result = releases.put(
             tx,
             origin,

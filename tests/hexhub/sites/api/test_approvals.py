@@ -20,6 +20,7 @@ from hexhub.domain.trusted_publishing import issuers
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.schema import (
     Mail,
+    PublishingRules,
     Release,
     StagedRelease,
     User,
@@ -409,3 +410,13 @@ async def test_discarded_docs_are_recorded_for_erasure(hub, mara, olaf, core):
     )
     with hub.hub.store.view() as view:
         assert set(objects.superseded_checksums(view)) == set(map(sha256, archives))
+
+
+@private_and_public
+async def test_an_upload_that_a_direct_publish_discards_is_recorded_for_erasure(hub, mara, core):
+    staged, direct = (package("core", "2.0.0", description=text) for text in "ab")
+    assert (await mara.post(f"{core.api}/releases", data=staged)).value["status"] == "staged"
+    await hub.hub.store.transact(lambda tx: [tx.delete(row) for row in tx.scan(PublishingRules)])
+    assert (await mara.post(f"{core.api}/releases", data=direct)).status == 201
+    with hub.hub.store.view() as view:
+        assert list(objects.superseded_checksums(view)) == [sha256(staged)]
