@@ -106,7 +106,7 @@ def duration(low: str, high: str, unit: str, bare: str | None = None) -> Callabl
         found = parse_duration(value.lower(), unit, bare=bare or unit)
         if found is None or not least <= found <= most:
             syntax = describe_duration(unit, bare=bare or unit)
-            raise ValueError(f"must be a duration from {low} to {high} {syntax}")
+            raise ValueError(f"must be a duration from {low} to {high}, {syntax}")
         return found
 
     return parse

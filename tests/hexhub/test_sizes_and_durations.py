@@ -149,7 +149,7 @@ REFUSED = [
     (SECONDS, ["500ms", "-1", "1G"], "a bare number is in seconds"),
     ([BACKUP_EVERY, SWEEP], ["30s", "90s"], "a bare number is in hours"),
     ([BACKUP_EVERY], ["0", "8761"], "a bare number is in hours"),
-    (DAYS, ["12h", "1.5"], "a bare number is in days"),
+    (DAYS, ["12h", "1.5", "6M", "3m"], "a bare number is in days"),
     ([EXPIRES, cooldown], ["7", "0", "500ms", "60M"], "a unit is required"),
     ([cooldown], ["1m", "100000mo"], "hours"),
 ]
@@ -223,5 +223,6 @@ async def test_the_quota_and_retention_forms_accept_units(hub):
         await set_retention(keep_days=text)
         with hub.hub.store.view() as view:
             assert [row.keep_days for row in view.scan(Retention)] == [days]
-    assert "a bare number is in MiB" in (await set_quota(mebibytes="0.5B")).text
+    for text in ("0.5B", "10737418240"):
+        assert "a bare number is in MiB" in (await set_quota(mebibytes=text)).text
     assert "a bare number is in days" in (await set_retention(keep_days="12h")).text

@@ -63,7 +63,7 @@ def describe_range(name: str) -> str:
     if name == "quota":
         return f"a size up to {greatest >> 30}G, {describe_size()}"
     if name in DURATIONS:
-        return f"{least:,} to {greatest:,} {describe_duration('ms', bare='ms')}"
+        return f"{least:,} to {greatest:,} ms, {describe_duration('ms', bare='ms')}"
     return f"{least:,} to {greatest:,}"
 
 

@@ -13,7 +13,13 @@ _UNITS = {
     "mo": 30 * _DAY,
 }
 _NAMES = {"ms": "milliseconds", "s": "seconds", "m": "minutes", "h": "hours", "d": "days"}
-_EXAMPLES = {"ms": "500ms or 30s", "s": "90s or 7d", "m": "5m or 1d", "h": "12h or 7d", "d": "2w"}
+_EXAMPLES = {
+    "ms": "such as 500ms or 30s",
+    "s": "such as 90s or 7d",
+    "m": "in whole minutes, such as 5m or 1d",
+    "h": "in whole hours, such as 12h, 7d or 1mo",
+    "d": "in whole days, such as 2w or 6mo",
+}
 
 
 def parse_duration(text: str, unit: str, *, bare: str | None) -> int | None:
@@ -35,4 +41,4 @@ def parse_duration(text: str, unit: str, *, bare: str | None) -> int | None:
 def describe_duration(unit: str, *, bare: str | None) -> str:
     """Describe the values that `parse_duration` accepts, for an error message."""
     note = f"a bare number is in {_NAMES[bare]}" if bare else "a unit is required"
-    return f"in whole {_NAMES[unit]}, such as {_EXAMPLES[unit]} ({note})"
+    return f"{_EXAMPLES[unit]} ({note})"

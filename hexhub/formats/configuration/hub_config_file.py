@@ -432,7 +432,10 @@ def _size(node: Any, kind: object) -> int:
 def _days(node: Any, kind: object) -> int:
     if (days := parse_duration(_text(node, kind), "d", bare="d")) is not None:
         return days
-    return _number(node, kind, f"a duration {describe_duration('d', bare='d')}", suffix="d")
+    expected = f"a duration {describe_duration('d', bare='d')}"
+    if node.value.endswith(("m", "M")):  # months, and not a size
+        raise _error(node, f"{node.value[:80]!r} is not {expected}")
+    return _number(node, kind, expected, suffix="d")
 
 
 def _boolean(node: Any, kind: object) -> bool:

@@ -15,8 +15,7 @@ def test_changed_settings_apply_to_all_users_immediately(mara_page: Page, window
     mara_page.fill("input[name=wait]", "70000")
     mara_page.click("text=Save settings")
     expect(mara_page.locator(".wrong")).to_have_text(
-        "must be 0 to 60,000 in whole milliseconds, such as 500ms or 30s "
-        "(a bare number is in milliseconds)"
+        "must be 0 to 60,000 ms, such as 500ms or 30s (a bare number is in milliseconds)"
     )
     mara_page.fill("input[name=wait]", "1500")
     mara_page.check("input[name=paused]")

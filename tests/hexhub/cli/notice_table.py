@@ -350,7 +350,11 @@ ROWS = [
             ("admin_api", "DELETE /publishers/acme/core/{id}"),
             ("public_api", f"DELETE {CORE}/publishers/{{id}}"),
             ("confirmed_form", "/manage/acme/core/unpublisher", {"id": "{id}"}),
-            ("form", "/orgs/acme/publishers", {"act": "remove", "package": "core", "id": "{id}"}),
+            (
+                "confirmed_form",
+                "/orgs/acme/publishers",
+                {"act": "remove", "package": "core", "id": "{id}"},
+            ),
             *files(acme(publishers=None), plan=True),
         ],
         given=TRUSTED_ONLY,

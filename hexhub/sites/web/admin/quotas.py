@@ -56,6 +56,8 @@ def _size(call: Call) -> int | None:
     size = parse_size(typed, bare="M")
     if typed and size is None:
         raise Invalid({"mebibytes": f"must be a size {describe_size(bare='M')}"})
+    if size and size > quotas.BYTES_MAX:
+        raise Invalid({"mebibytes": "is too large (a bare number is in MiB)"})
     return size
 
 

@@ -13,7 +13,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
 from hexhub.sites.shared.urls import package_paths
-from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form
+from hexhub.sites.web.common import form_errors, lockouts, pages, trusted_publishing_form
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -58,8 +58,9 @@ async def change(call: Call) -> StreamResponse:
     found, package = require_organization_admin(call), form_text(call, "package")
     here = f"/orgs/{found.name}/publishers"
     if form_text(call, "act") == "remove":
-        await call.hub.store.transact(
-            publishers.remove, call.origin, found.name, package, form_text(call, "id"), call.now
+        id = form_text(call, "id")
+        await lockouts.transact(
+            call, publishers.remove, call.origin, found.name, package, id, call.now
         )
         return pages.redirect(here)
     try:
