@@ -52,7 +52,9 @@ class RemovalCheck:
                 if peer.member in raft.members and not is_trusted:
                     continue  # it may be a clone; the connection manager follows a move
                 ours = peer.cluster == raft.journal.identity.cluster
-                cluster_responds |= ours and peer.member not in raft.replicas | {raft.member}
+                # A removed voter that still runs has the cluster's ID, but can never lead it.
+                non_voters = raft.replicas | raft.configuration.removed | {raft.member}
+                cluster_responds |= ours and peer.member not in non_voters
                 if raft.replica and raft.journal.identity.cluster in peer.ancestors:
                     if is_trusted:
                         successor = address

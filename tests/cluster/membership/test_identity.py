@@ -285,6 +285,19 @@ async def test_a_replica_follows_only_a_descendant_of_its_cluster(members, how):
     assert [(each.name, each.replica) for each in a.members()] == [("a", False), ("r", True)]
 
 
+async def test_a_removed_voter_does_not_keep_a_replica_from_a_recovered_cluster(members):
+    a = await members.open("a")
+    b = await members.join("b", a)
+    replica = await members.join("r", a, replica=True, discovery=FakeDiscovery(b))
+    await a.remove("b")
+    await eventually(lambda: len(replica.members()) == 2)
+    await a.close()
+
+    recover(members.root / "a", name="a")
+    await put(await restart(members, "a"), "new")
+    assert names(await resynchronized(members, "r")) == {"new"}
+
+
 async def test_a_replica_whose_name_was_reused_reports_it(members):
     a = await members.open("a")
     old = await members.join("r", a, replica=True)
