@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -79,7 +78,7 @@ def list_directory(folder: Path) -> list[Entry]:
 
 def list_names(folder: Path) -> list[str]:
     """The names in a directory, which may not exist yet."""
-    return os.listdir(folder) if folder.is_dir() else []
+    return [path.name for path in folder.iterdir()] if folder.is_dir() else []
 
 
 def parse_time(text: str) -> datetime:

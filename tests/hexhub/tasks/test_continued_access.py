@@ -20,7 +20,6 @@ from hexhub.domain.publishing import approvals, releases
 from hexhub.errors import Forbidden, Unauthenticated
 from hexhub.formats.configuration import hub_config_file
 from hexhub.http import auth, otp
-from hexhub.http.routes import ADMIN_API
 from hexhub.schema import Job, Package, PendingOperation, Release, Retirement, Session, Token
 from hexhub.sites.operator.framework import pipeline
 from hexhub.sites.shared.configuration import hub_config as applying
@@ -143,7 +142,7 @@ class Scenario:
             return view.get(Release, "acme", "core", "2.0.0") is not None
 
     async def transfer(self, change):
-        route = SimpleNamespace(pattern=f"{ADMIN_API}/backup", allow=pipeline.WRITE)
+        route = SimpleNamespace(is_admin_api=True, allow=pipeline.WRITE)
         await change()
         try:
             pipeline.require_unrevoked(
