@@ -288,7 +288,9 @@ async def test_a_replica_follows_only_a_descendant_of_its_cluster(members, how):
 async def test_a_removed_voter_does_not_keep_a_replica_from_a_recovered_cluster(members):
     a = await members.open("a")
     b = await members.join("b", a)
-    replica = await members.join("r", a, replica=True, discovery=FakeDiscovery(b))
+    seen = FakeDiscovery()
+    replica = await members.join("r", a, replica=True, discovery=seen)
+    seen.found = peers_of(b)  # earlier, the replica would also begin to join automatically
     await a.remove("b")
     await eventually(lambda: len(replica.members()) == 2)
     await a.close()
