@@ -48,7 +48,7 @@ async def export(
             return [each | audit.standard_fields(each) for each in records]
         return records
 
-    return await table_scans.read_in_thread(store, read)
+    return await table_scans.read_in_thread(store, read)  # `since` may skip years
 
 
 def _moment(text: str | None) -> datetime | None:
