@@ -43,7 +43,8 @@ class BackupDirectory(Backend):
         self._blobs = path / BLOBS
         self._reserve = reserve
         self._durable_folders = {path}
-        self._writing = 0
+        self._writing: list[int] = []
+        """The sizes of the running uploads. The copies from `at_generation` share this list."""
 
     async def blob_keys(self, checksum: bytes | None = None) -> AsyncGenerator[BlobKey]:
         groups = [checksum.hex()[:3]] if checksum else await self._names_in(BLOBS)
@@ -79,17 +80,17 @@ class BackupDirectory(Backend):
 
     async def upload(self, spooled: Spooled) -> None:
         def copy() -> None:
-            if self._reserve and self._reserve.room() - self._writing < PRUNING_ROOM:
+            if self._reserve and self._reserve.room() - sum(self._writing) < PRUNING_ROOM:
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
             data = spooled.data
             with spooled.path.open("rb") if data is None else io.BytesIO(data) as source:
                 self._write(Path(self.locate_blob(spooled.checksum.hex())), source)
 
-        self._writing += spooled.size
+        self._writing.append(spooled.size)
         try:
             await run_in_thread(copy)
         finally:
-            self._writing -= spooled.size
+            self._writing.remove(spooled.size)
 
     async def delete_blob(self, checksum: bytes) -> bool:
         await self._delete_key(self.locate_blob(checksum.hex()))

@@ -1,17 +1,22 @@
 """Incremental backups in a directory: copies, damage, space, and archives beside them."""
 
+import asyncio
 import errno
 import shutil
+import threading
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from hexhub.backup import ignore_progress
 from hexhub.backup.archive_schedule import ArchiveSchedule
-from hexhub.backup.incremental.directory import PRUNING_ROOM
+from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
+from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import NotOwner
 from hexhub.backup.schedule import IncompleteBackup
 from hexhub.errors import StorageFull
+from hexhub.storage.spool import Spool
 from tests.hexhub.backup.command_support import printed_json
 from tests.hexhub.backup.local_site import CACHED, local_site
 from tests.hexhub.browser import Browser
@@ -220,3 +225,17 @@ async def test_the_last_intact_copy_of_a_removed_release_is_retained(tmp_path, m
             await site.node("backup", "run")
         assert (await site.offline("restore")).code == 0
     assert path_of(tmp_path / "new/data/storage", CACHED).read_bytes() == CACHED
+
+
+async def test_concurrent_writes_share_the_remaining_space(tmp_path):
+    both = threading.Barrier(2, timeout=60)
+
+    def measure_room():
+        both.wait()
+        return PRUNING_ROOM + 150
+
+    backend = BackupDirectory(tmp_path, Mock(room=measure_room))
+    spool, stored = Spool(tmp_path / "spool"), Inventory()
+    uploads = (stored.upload(backend, spool.small(each * 100)) for each in (b"a", b"b"))
+    results = await asyncio.gather(*uploads, return_exceptions=True)
+    assert errno.ENOSPC in [each.errno for each in results if each]
