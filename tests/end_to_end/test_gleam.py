@@ -6,10 +6,12 @@ patched with the node's key of the same length, fetches from it.
 
 from __future__ import annotations
 
+import http.client
 import os
 import shutil
-import socket
+import ssl
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -30,9 +32,14 @@ class NodeWithTls(RunningNode):
     """A node on the port of HTTPS."""
 
     def _is_live(self) -> bool:
-        with socket.socket() as connection:
-            listens = connection.connect_ex(("127.0.0.1", 443)) == 0
-        return listens and Path(self.environment["DATA_DIR"], "admin.sock").exists()
+        """Both sockets exist before the node serves them, so only a response proves this."""
+        context = ssl.create_default_context(cafile=self.environment["TLS_CERT"])
+        context.check_hostname = False
+        connection = http.client.HTTPSConnection("127.0.0.1", timeout=60, context=context)
+        with closing(connection), suppress(OSError, http.client.HTTPException):
+            connection.request("GET", "/public_key")
+            return connection.getresponse().read().startswith(BEGIN)
+        return False
 
 
 @pytest.fixture

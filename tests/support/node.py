@@ -238,11 +238,11 @@ class RunningNode:
                 status, value = control_socket.request(
                     folder, method, path, body or None, timeout_s=COMMAND_S
                 )
-            except FileNotFoundError:
+            except (FileNotFoundError, ConnectionRefusedError):
                 # A node recreates its socket when it restarts its servers in the same process.
                 if self.process.poll() is not None:
                     raise
-                status, value = 503, "the control socket does not exist"
+                status, value = 503, "the control socket is not listening"
             return status != 503
 
         until(responds, lambda: f"{method} {path}: {status} {value}")
