@@ -15,7 +15,14 @@ import click
 from click.testing import CliRunner
 from hexhub.cli import hexhub
 from hexhub.cli.common.failures import Failed
-from hexhub.cli.framework.examples import examples_for
+try:
+    from hexhub.cli.framework.examples import examples_for
+except ModuleNotFoundError:  # since 0.9.0, each command has its own
+    def examples_for(path):
+        command = hexhub
+        for name in path.split():
+            command = command.get_command(click.Context(command), name)
+        return command.examples
 
 CHANGING = "org key client issuer publisher network notice package quota retention rules sso".split()
 READING = {"list", "show", "status", "export", "doctor", "allowed", "reserved", "staged", "clashes"}
