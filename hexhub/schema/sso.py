@@ -186,8 +186,6 @@ class ScimUser(Record, kw_only=True):
     attributes: dict[str, Any] = msgspec.field(default_factory=dict)
     address_match: str | None = None
     """The first account that verified this user's address (domain/accounts/address_matches.py)."""
-    matches_login: bool = False
-    """Whether its `userName` also named that account at the time."""
     exact_match: str | None = None
     """The account of its `ScimAccount`, which no other user may match by address."""
     reactivated_at: datetime | None = None

@@ -48,7 +48,7 @@ def find_new_match(view: View, user: User) -> ScimUser | None:
     if not free or _has_left(user):
         return None
     for row in of_account(view, user.username):
-        if row.is_active and (row.matches_login or row.exact_match == user.username):
+        if row.is_active and row.exact_match == user.username:
             return None
     # Several users can share a mailbox. Without proof of its owner, each of them suspends.
     named = [row for row in free if is_login_of(row, user)]
@@ -91,9 +91,9 @@ def assign(tx: Transaction, id: str, username: str, *, is_exact: bool) -> None:
     """Give an account to a SCIM user. Only an exact match ends that of another active user."""
     for other in of_account(tx, username):
         if other.address_match == username and (is_exact or not other.is_active):
-            tx.put(replace(other, address_match=None, matches_login=False))
-    row, user = tx.get(ScimUser, id), tx.get(User, username)
+            tx.put(replace(other, address_match=None))
+    row = tx.get(ScimUser, id)
     if row and is_exact:
         tx.put(replace(row, exact_match=username))
-    elif row and user and row.address_match != username:
-        tx.put(replace(row, address_match=username, matches_login=is_login_of(row, user)))
+    elif row and row.address_match != username:
+        tx.put(replace(row, address_match=username))

@@ -236,7 +236,6 @@ def _inherit_matches(
     return msgspec.structs.replace(
         row,
         address_match=match,
-        matches_login=bool(match) and before.matches_login,
         exact_match=None,
         reactivated_at=at,
     )

@@ -144,7 +144,8 @@ def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
             yield Entry(row.user_name, f"{name} also matches another user, and either suspends it")
         elif owner and owner.id != row.id and not match:
             # After a deactivation, the account may be this leaver's, unless the logins rule that out.
-            is_settled = owner.matches_login and not address_matches.is_login_of(row, holder)
+            is_owners = address_matches.is_login_of(owner, holder)
+            is_settled = is_owners and not address_matches.is_login_of(row, holder)
             if row.is_active or not is_settled:
                 yield Entry(row.user_name, f"{name} has its address, but matches {owner.user_name}")
 

@@ -161,9 +161,9 @@ async def test_the_first_match_lasts_and_a_second_is_reported(scim, second):
         other = await scim.hub.user("manager", address=ADDRESS)
     else:
         id = await scim.add("olaf", "2", userName="olaf-admin")
-    assert len(await listed(scim, "address_conflicts")) == 1
+    assert len(await listed(scim, "address_conflicts")) == (1 if second == "account" else 2)
     await leave(scim, id, "deactivate")
-    assert await works(olaf) == (second != "account")
+    assert not await works(olaf)
     assert second != "account" or await works(other)
 
 
@@ -187,12 +187,24 @@ async def test_the_matches_and_suspensions_of_0_8_are_recorded(scim, has_left):
 
 
 @pytest.mark.parametrize("leaver", ["owner", "second login"])
-async def test_the_owner_of_a_shared_mailbox_keeps_the_only_match(scim, leaver):
+async def test_each_login_of_a_shared_mailbox_suspends_its_account(scim, leaver):
+    """The login that equals the address can be a stale one, which nobody deactivates."""
     olaf = await scim.hub.user("olaf", address=ADDRESS)
     owner, second = await scim.add("olaf", "1"), await scim.add("olaf", "2", userName="adm-olaf")
     await leave(scim, owner if leaver == "owner" else second, "deactivate")
-    assert await works(olaf) == (leaver != "owner")
+    assert not await works(olaf)
     assert await listed(scim, "address_conflicts") == {}
+
+
+async def test_an_employee_is_resumed_after_the_removal_of_a_second_login(scim):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    owner, second = await scim.add("olaf", "1"), await scim.add("olaf", "2", userName="adm-olaf")
+    await leave(scim, second, "delete")
+    await operate(scim.hub, accounts.resume, "olaf")
+    assert await works(olaf)
+    assert await listed(scim, "address_conflicts") == {}
+    await leave(scim, owner, "deactivate")
+    assert not await works(olaf)
 
 
 async def test_a_first_activation_does_not_turn_a_correction_into_a_newcomer(scim):
