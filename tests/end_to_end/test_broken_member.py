@@ -145,7 +145,7 @@ class Deployment:
             self.upstream.publish(name, "1.0.0")
         build_lists()
         self._uncached = iter(names)
-        assert node.request("GET", "/names").status == 200
+        until(lambda: node.request("GET", "/names").status == 200, "the hub has fetched the lists")
         self.wait_until_recovered()
         self.cached = self.install(self.balancer)
         self.assert_everything_works(self.nodes)

@@ -136,6 +136,8 @@ def test_backups_restore_after_an_upgrade_and_a_key_rotation(tmp_path, release):
             )
             stack.callback(replica.kill)
             until(lambda: replica.request("GET", "/health/ready").status == 200, "a ready replica")
+            # A node that is frozen while its readers start exceeds their startup timeout.
+            until(lambda: '"listening"' in replica.log_text(), "its reader processes")
             return replica
 
         has_s3_backups = not releases.is_before(release, releases.V0_3_0)
