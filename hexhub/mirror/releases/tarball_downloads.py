@@ -77,6 +77,8 @@ class TarballDownloads:
                 return ResolvedRelease(KnownPackage(name), version, is_deferred=True)
         elif cached.admission is None and await self._files.has_entry_of_other_key(name):
             pass  # an earlier release recorded no key, so the entry's key applies
+        elif self._index.is_unrequested(cached):
+            pass  # no poll may have seen its removal, as after a restore
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
@@ -163,13 +165,17 @@ class TarballDownloads:
         if version not in known.releases:
             since = self._cache.now() - REFETCH_INTERVAL
             entry, known = await self._releases.package(name, newer_than=since)
-        # A cached tarball is served even after its removal, since lock files refer to it.
-        if version not in known.releases and not self._index.get(_path(name, version)):
+        if version not in known.releases and not self._may_be_locked(name, version):
             failures = self._cache.signature_failures
             if failures.since(entry.row.path) is not None:
                 raise failures.error(entry.row.path)  # the rejected entry may list the release
             raise NotFound
         return ResolvedRelease(known, version, entry)
+
+    def _may_be_locked(self, name: str, version: str) -> bool:
+        """A requested tarball is served even after its removal, since lock files refer to it."""
+        cached = self._index.get(_path(name, version))
+        return cached is not None and not self._index.is_unrequested(cached)
 
 
 def _path(name: str, version: str) -> str:

@@ -99,7 +99,7 @@ async def test_rules_select_the_release_and_apply_when_it_is_served(world, node)
     await release(world, node)
     await add_rules(node, "deny extra")
     assert (await request(node, "/repo/tarballs/extra-1.0.0.tar")).status == 403
-    assert unrequested(node) == WALKED
+    assert unrequested(node) == WALKED - {"packages/extra"}  # a miss also requests the entry
 
 
 async def test_a_blocked_indirect_dependency_selects_the_next_release(world, node):

@@ -96,6 +96,15 @@ async def test_it_is_deleted_after_an_upstream_removal(world, node, is_requested
     assert (mirror_of(node).index.get_any(NEW[1:]) is not None) == is_requested
 
 
+@pytest.mark.parametrize("route", ["/repo", ""])
+@pytest.mark.parametrize("removed", ["web-1.0.1", "extra-1.0.0"])
+async def test_its_first_request_finds_a_removal_that_no_poll_has_seen(world, node, route, removed):
+    world.upstream.remove(*removed.split("-"))
+    await world.advance(days=8)
+    for _ in range(2):
+        assert (await request(node, f"{route}/tarballs/{removed}.tar")).status == 404
+
+
 async def test_a_request_on_another_node_prevents_the_deletion(node):
     await request(node, NEW)
     deletion = cached_files.RowChange(None, None, if_unrequested=True)
