@@ -85,7 +85,7 @@ class MirrorServices:
                 mirror.cache.running.progress_of,
             )
             mirror.upstream.limits.on_slow_progress = coordinator.report_busy_link
-            coordinator.on_link_busy = mirror.upstream.limits.members_archives.advance
+            coordinator.on_link_busy = mirror.upstream.limits.record_members_archive
             coordinator.on_read_ahead = mirror.read_ahead.steps.run_for_peer
             mirror.upstream.on_rate_limit = coordinator.report_rate_limit
             coordinator.on_rate_limit = mirror.upstream.pause_read_ahead

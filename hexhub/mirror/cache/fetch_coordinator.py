@@ -67,6 +67,8 @@ class FetchRequest(msgspec.Struct, frozen=True):
     """Queries a running download instead. `path` is empty, so members before 0.8.0 fetch nothing."""
     is_link_busy: bool = False
     """Reports instead that the caller is receiving a slow archive. `path` is empty."""
+    is_awaited: bool = True
+    """Whether a client has requested that archive."""
     is_rate_limited: bool = False
     """Reports instead that the caller received a 429. `path` is empty."""
     read_ahead: bytes = b""
@@ -133,8 +135,8 @@ class FetchCoordinator:
         self._replied_at: dict[str, float] = {}
         self._closed = False
         self._reports = SingleFlight[None]()
-        self._reported_at = -math.inf
-        self.on_link_busy: Callable[[], None] = lambda: None
+        self._reported_at = {True: -math.inf, False: -math.inf}
+        self.on_link_busy: Callable[[bool], None] = lambda is_awaited: None
         """Receives the other members' `report_busy_link`."""
         self.on_rate_limit: Callable[[], None] = lambda: None
         self.on_read_ahead: Callable[[bytes], Awaitable[bytes]] | None = None
@@ -164,11 +166,12 @@ class FetchCoordinator:
             return await self._request(successor, request)
         return found
 
-    def report_busy_link(self) -> None:
+    def report_busy_link(self, is_awaited: bool) -> None:
         """Notify the other voters of a slow archive, which may delay their requests too."""
-        if self._clock.monotonic() - self._reported_at >= self._clock.timings.peer_progress_s:
-            self._reported_at = self._clock.monotonic()
-            self._report(_encode(FetchRequest("", None, is_link_busy=True)))
+        now = self._clock.monotonic()
+        if now - self._reported_at[is_awaited] >= self._clock.timings.peer_progress_s:
+            self._reported_at[is_awaited] = now
+            self._report(_encode(FetchRequest("", None, is_link_busy=True, is_awaited=is_awaited)))
 
     def report_rate_limit(self) -> None:
         """Notify the other voters of a 429. They usually share this node's public IP address."""
@@ -376,7 +379,7 @@ class FetchCoordinator:
 
     async def _answer(self, ask: FetchRequest) -> FetchReply:
         if ask.is_link_busy:
-            self.on_link_busy()
+            self.on_link_busy(ask.is_awaited)
             return FetchReply()
         if ask.is_rate_limited:
             self.on_rate_limit()

@@ -359,7 +359,7 @@ class FileCache:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
-            progress = Progress() if policy.is_archive else None
+            progress = Progress(is_awaited=not policy.is_read_ahead) if policy.is_archive else None
             fetch = Fetch(outcome, loop.time(), peer_max_age, progress, policy.is_read_ahead)
             self.running.by_path[path] = fetch
             self._spawn(self._run(path, policy, outcome, peer_max_age))

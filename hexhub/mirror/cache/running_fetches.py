@@ -72,6 +72,7 @@ async def wait_for(fetch: Fetch, wait_s: float, slow_wait_s: float) -> CachedFil
     """Wait for a fetch, until `wait_s` after it began or last advanced. Raises TimeoutError."""
     left_s = fetch.began + wait_s - asyncio.get_running_loop().time()
     progress = fetch.progress or Progress()
+    progress.is_awaited = True
     async with progress.timeout(left_s, idle_s=wait_s, max_s=slow_wait_s) as wait:
         fetch.waits.add(wait)
         try:

@@ -14,9 +14,11 @@ STEP = 4096
 class Progress:
     """All times are on the event loop's clock."""
 
-    __slots__ = ("_at", "_bytes", "_followed")
+    __slots__ = ("_at", "_bytes", "_followed", "is_awaited")
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_awaited: bool = True) -> None:
+        self.is_awaited = is_awaited
+        """False for a download of read-ahead, until a request joins it."""
         self._at = -math.inf
         self._bytes = 0
         self._followed: Progress | None = None

@@ -29,6 +29,14 @@ SLOW_S = 1.5
 """An archive that takes longer may be filling the link. Below the default connection timeout."""
 
 
+class Preempted(Unreachable):
+    """A slow download of read-ahead was abandoned, to leave the link to a client's."""
+
+    def __init__(self, received: int) -> None:
+        super().__init__("a client's download needs the link")
+        self.received = received
+
+
 class TimeLimits:
     def __init__(self, settings: Callable[[], UpstreamSettings], timings: Timings) -> None:
         self._settings = settings
@@ -38,7 +46,15 @@ class TimeLimits:
         self.slow_archives = Progress()
         self.members_archives = Progress()
         """Advances with the slow archives of other members, which usually share the link."""
-        self.on_slow_progress: Callable[[], None] = lambda: None
+        self._awaited_archives = Progress()
+        """Advances with the slow archives that a client has requested, on any voter."""
+        self.on_slow_progress: Callable[[bool], None] = lambda is_awaited: None
+
+    def record_members_archive(self, is_awaited: bool) -> None:
+        """Record another member's `on_slow_progress`."""
+        self.members_archives.advance()
+        if is_awaited:
+            self._awaited_archives.advance()
 
     @property
     def is_receiving(self) -> bool:
@@ -69,7 +85,7 @@ class TimeLimits:
     ) -> AsyncIterator[Callable[[int], None] | None]:
         """Limit a whole request. For an archive, yield a function that counts received bytes.
 
-        Raises Retryable, or Unreachable at the ceiling, because a retry would be as slow.
+        Raises Retryable, Preempted, or Unreachable at the ceiling, because a retry would be as slow.
         """
         loop, settings = asyncio.get_running_loop(), self._settings()
         began, max_s = loop.time(), self._timings.archive_download_s
@@ -103,11 +119,15 @@ class TimeLimits:
         self, archive: Progress, on_progress: Callable[[], None]
     ) -> AsyncIterator[Callable[[int], None]]:
         """Record an archive's progress. Raises TimeoutError if neither it nor the link has any."""
-        own, any_byte, is_slow = Progress(), Progress(), False
+        own, any_byte, is_slow, received = Progress(), Progress(), False, 0
         for each in (archive, any_byte):
             each.follow(self.slow_archives)
 
         def count(size: int) -> None:
+            nonlocal received
+            received += size
+            if is_slow and not archive.is_awaited and self._awaited_archives.idle_s < self._stall_s:
+                raise Preempted(received)
             any_byte.advance()
             if own.count(size):
                 archive.advance()
@@ -119,9 +139,11 @@ class TimeLimits:
         def report_slow() -> None:
             nonlocal is_slow
             is_slow = True
+            if archive.is_awaited:
+                self._awaited_archives.advance()
             if own.idle_s < self._stall_s:
                 self.slow_archives.advance(own.idle_s)
-                self.on_slow_progress()
+                self.on_slow_progress(archive.is_awaited)
 
         timer = asyncio.get_running_loop().call_later(SLOW_S, report_slow)
         try:

@@ -19,6 +19,7 @@ import msgspec
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
 from hexhub.mirror.cache.policies import CachePolicy
+from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.read_ahead.allowance import REQUEST_COST, Allowance
 from hexhub.mirror.registry.list_poller import PACKAGES
@@ -129,7 +130,7 @@ class Steps:
                 await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
-        except _Postponed:
+        except (_Postponed, Preempted):
             result.outcome = Outcome.POSTPONED
         except HubError:
             result.outcome = Outcome.FAILED
@@ -191,7 +192,11 @@ class Steps:
                 return False
             if not cache.running.is_fetching(path):
                 allowance.spend(REQUEST_COST)
-                size = (await cache.read_ahead(path, policy)).size
+                try:
+                    size = (await cache.read_ahead(path, policy)).size
+                except Preempted as error:
+                    allowance.spend(error.received)
+                    raise
                 allowance.spend(max(0, size - REQUEST_COST))
                 allowance.cached_bytes += size if policy.is_archive else 0
                 return True

@@ -12,8 +12,11 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Unreachable
+from hexhub.formats.repository.resolution import ANY
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.client.progress import STEP, Progress
+from hexhub.mirror.client.time_limits import Preempted
+from hexhub.mirror.read_ahead.steps import Outcome, Step
 from hexhub.sites.shared.catalog.upstream_packages import cache_tarball
 from tests.hexhub import hubs
 from tests.hexhub.mirror.client.loopback import upstream_client
@@ -278,6 +281,31 @@ async def test_a_cluster_downloads_a_slow_archive_once(voters, link, path):
     link.is_open = True
     assert {each.body for each in await requests} == {link.upstream.files[path]}
     assert link.upstream.requests[path] == 1
+
+
+@pytest.mark.parametrize("client", ["same member", "other member", "joins"])
+async def test_read_ahead_yields_a_slow_link_to_a_client(voters, link, client):
+    owner, other, _ = sorted(
+        voters, key=lambda each: bool(each.hub.mirror.cache.peers.coordinator.peer_for(TARBALL[1:]))
+    )
+    link.piece = STEP // 2
+    step = asyncio.create_task(owner.hub.mirror.read_ahead.steps.run(Step("large", ANY, True)))
+    unrequested = download(other.hub.mirror.upstream, Progress(is_awaited=False), DOCS)
+    await link.outlast_the_limit()
+    assert not step.done()
+
+    downloader = owner if client == "same member" else other
+    requests = [download(downloader.hub.mirror.upstream, Progress(), DOCS)]
+    if client == "joins":
+        requests.append(asyncio.create_task(owner.client.nobody.get(TARBALL)))
+    with pytest.raises(Preempted):
+        await unrequested
+    await (link.outlast_the_limit() if client == "joins" else step)
+    link.is_open = True
+    await asyncio.gather(*requests)
+    assert (await step).outcome == (Outcome.DONE if client == "joins" else Outcome.POSTPONED)
+    assert (await other.client.nobody.get(TARBALL)).body == link.upstream.files[TARBALL]
+    assert link.upstream.requests[TARBALL] == (1 if client == "joins" else 2)
 
 
 async def test_one_other_member_takes_over_a_download_that_has_stalled(voters, link):
