@@ -9,6 +9,7 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics import finding_text
 from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import HUB_WIDE
@@ -41,6 +42,9 @@ def status(options: Options, as_json: bool) -> None:
     }
     lines = [f"{name.title() + ':':9}{text}" for name, text in summary.items()]
     lines += (finding_text.describe_condition(options, each) for each in found)
+    if found:
+        doctor = with_hub("hexhub doctor")
+        lines.append(f"\nThese are stored results. After a fix, run `{doctor}` to check again.")
     rows = [
         {name: getattr(each, name) for name in ("id", "impact", "title", "effect", "members")}
         for each in found

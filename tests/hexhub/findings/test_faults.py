@@ -267,6 +267,7 @@ async def test_a_fault_is_reported_everywhere_until_its_repair(
         assert [each for each, _ in shown] == [impact] * bool(impact), shown
         assert status.code == (impact == "problem")
         assert all(title in status.out for _, title in shown)
+        assert ("run `hexhub doctor` to check again" in status.out) == bool(impact)
         with pytest.MonkeyPatch.context() as older_node:
             older_node.setattr(node_findings, "_request_list", lambda options: None)
             assert matching[0] in await site.doctor()
