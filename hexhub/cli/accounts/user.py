@@ -74,7 +74,7 @@ def user_list(options: Options, without_2fa: bool, as_json: bool) -> None:
             row["username"],
             row["email"] or "",
             "admin" if row["admin"] else "",
-            "suspended" if row.get("suspended_by") else "disabled" if row["disabled"] else "active",
+            "disabled" if row["disabled"] else "",
         )
         for row in value
     ]

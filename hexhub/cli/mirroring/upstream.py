@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -152,7 +153,7 @@ def list_upstreams(options: Options, as_json: bool) -> None:
         for row in value
     ]
     show(value, as_json, format_table(rows, ("NAME", "ORGANIZATION", "URL", "KEY", "FINGERPRINT")))
-    if not (rows or as_json):
+    if not (rows or as_json) and sys.stderr.isatty():
         hint = "No vendor repositories. For the public upstream, run `hexhub mirror stats`."
         click.echo(options.with_hub(hint), err=True)
 

@@ -90,11 +90,19 @@ async def test_an_account_without_a_password_gets_a_link_that_works_once(
     assert (await node.hub.nobody.get(path)).status == 404
 
 
+@pytest.mark.parametrize("action", ["suspend", "disable"])
+async def test_an_account_without_access_is_listed_as_disabled(node, name, action):
+    await _user(node, name)
+    assert (await node("user", action, name)).code == 0
+    rows = map(str.split, (await node("user", "list")).out.splitlines())
+    assert [name, f"{name}@example.org", "disabled"] in rows
+
+
 async def test_accounts_are_listed_as_table_and_as_json(node: Node, name: str) -> None:
     await _user(node, name, "--admin")
     table = (await node("user", "list")).out
     line = next(line for line in table.splitlines() if line.startswith(name))
-    assert line.split() == [name, f"{name}@example.org", "admin", "active"]
+    assert line.split() == [name, f"{name}@example.org", "admin"]
     listed = json.loads((await node("user", "list", "--json")).out)
     mine = next(entry for entry in listed if entry["username"] == name)
     assert mine["admin"] is True

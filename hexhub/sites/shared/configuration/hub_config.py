@@ -78,7 +78,7 @@ async def apply(
     ]
     # The file's own changes are not manual ones.
     entries = [each for each in collected.entries if each.kind is not NoticeKind.MANAGED_ITEM]
-    if prune or changes:  # a cron job with a partial file must stay quiet
+    if plan or prune or changes:  # a cron job with a partial file must stay quiet
         unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
         entries.append(Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged))
     await _report(hub, entries)

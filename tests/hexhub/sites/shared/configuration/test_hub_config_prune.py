@@ -141,6 +141,7 @@ async def test_an_unchanged_apply_is_quiet_and_a_deletion_names_its_entries(tmp_
     async with operated(tmp_path / "hub") as node:
         await node.hub.organization("acme", await node.hub.user("mara"))
         await node.hub.user("alex")
-        runs = [await node("apply", "-f", str(file), *more) for more in ((), (), ("--prune",))]
-        assert ["Unmanaged" in each.err for each in runs] == [True, False, True]
+        options = ((), (), ("--prune",), ("--plan",))
+        runs = [await node("apply", "-f", str(file), *more) for more in options]
+        assert ["Unmanaged" in each.err for each in runs] == [True, False, True, True]
         assert "still lists alex in acme" in (await node("user", "delete", "alex", "--yes")).err
