@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -19,6 +20,9 @@ from hexhub.mirror.releases import offline
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.schema import PUBLIC
+
+CONFIRMATION_S = 8.0
+"""The wait for an unrequested tarball's entry. With the usual waits, it is below mix's timeout."""
 
 
 class Lookup(StrEnum):
@@ -78,7 +82,7 @@ class TarballDownloads:
         elif cached.admission is None and await self._files.has_entry_of_other_key(name):
             pass  # an earlier release recorded no key, so the entry's key applies
         elif self._index.is_unrequested(cached):
-            pass  # no poll may have seen its removal, as after a restore
+            return await self._resolve_unrequested(name, version)
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
@@ -89,6 +93,17 @@ class TarballDownloads:
             known = await self._releases.cached_package(name)  # its package may no longer exist
             if version not in known.releases:
                 return ResolvedRelease(known, version)
+        return await self.package_with(name, version)
+
+    async def _resolve_unrequested(self, name: str, version: str) -> ResolvedRelease:
+        """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
+        release, policy = await self.package_with(name, version), self._files.package
+        entry = release.entry
+        if not (entry and entry.failed and self._cache.running.is_fetching(entry.row.path)):
+            return release
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CONFIRMATION_S):
+                await self._cache.revalidate(entry.row, policy, CONFIRMATION_S, policy.fresh)
         return await self.package_with(name, version)
 
     async def decide(self, release: ResolvedRelease) -> datetime | None:

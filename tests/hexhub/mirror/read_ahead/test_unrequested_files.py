@@ -105,6 +105,15 @@ async def test_its_first_request_finds_a_removal_that_no_poll_has_seen(world, no
         assert (await request(node, f"{route}/tarballs/{removed}.tar")).status == 404
 
 
+@pytest.mark.parametrize("is_removed", [False, True])
+async def test_its_first_request_waits_for_a_slow_upstream(world, node, monkeypatch, is_removed):
+    if is_removed:
+        world.upstream.remove("web", "1.0.1")
+    await world.advance(days=8)
+    monkeypatch.setattr(mirror_of(node).upstream, "is_slow", lambda site: True)
+    assert (await request(node, NEW)).status == (404 if is_removed else 200)
+
+
 async def test_a_request_on_another_node_prevents_the_deletion(node):
     await request(node, NEW)
     deletion = cached_files.RowChange(None, None, if_unrequested=True)
