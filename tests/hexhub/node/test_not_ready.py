@@ -87,7 +87,7 @@ async def test_a_forming_node_reports_how_many_peers_it_awaits(
     status, _, body = await _request(tmp_path, "GET", "/names", about)
     assert status == 503
     assert body["message"].endswith(
-        "; waiting for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
+        "; waiting for 2 more nodes; set HEXHUB_CLUSTER_EXPECT=1 to run a single node"
     )
 
 

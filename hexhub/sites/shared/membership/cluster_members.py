@@ -93,7 +93,7 @@ def waiting_reason(seen: Status) -> str:
     if not seen.lacks:
         return seen.waits_for
     more = f"{seen.lacks} more node{'s' if seen.lacks > 1 else ''}"
-    return f"{more}; set CLUSTER_EXPECT=1 to run a single node"
+    return f"{more}; set HEXHUB_CLUSTER_EXPECT=1 to run a single node"
 
 
 def describe_rejected_peers(seen: Status) -> str:
