@@ -8,10 +8,12 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum, auto
 
+from cluster import ClusterError
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
+from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -99,12 +101,23 @@ class TarballDownloads:
         """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
         release, policy = await self.package_with(name, version), self._files.package
         entry = release.entry
-        if not (entry and entry.failed and self._cache.running.is_fetching(entry.row.path)):
-            return release
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CONFIRMATION_S):
-                await self._cache.revalidate(entry.row, policy, CONFIRMATION_S, policy.fresh)
-        return await self.package_with(name, version)
+        if entry and entry.failed and self._cache.running.is_fetching(entry.row.path):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CONFIRMATION_S):
+                    await self._cache.revalidate(entry.row, policy, CONFIRMATION_S, policy.fresh)
+            release = await self.package_with(name, version)
+        if self._is_disputed(release) and (cached := self._index.get(release.path)):
+            self._index.drop_unrequested(cached)  # the upstream's response to the download decides
+            with suppress(ClusterError):
+                await self._index.commit([release.path])  # or a member would return its copy
+        return release
+
+    def _is_disputed(self, release: ResolvedRelease) -> bool:
+        """Whether the list or the entry has omitted a release, without proving its removal."""
+        listed = release.known.releases.get(release.version)
+        if listed is not None and Contradiction.UNLISTED in listed.contradiction:
+            return True
+        return release.version in self._files.removals.contradicted_versions(release.known.name)
 
     async def decide(self, release: ResolvedRelease) -> datetime | None:
         """Apply the rules, and return when their verdict ends. Raises RefusedByRule."""

@@ -114,6 +114,27 @@ async def test_its_first_request_waits_for_a_slow_upstream(world, node, monkeypa
     assert (await request(node, NEW)).status == (404 if is_removed else 200)
 
 
+@pytest.mark.parametrize("lists", ["outdated", "rolled back"])
+async def test_the_upstream_decides_if_a_removal_is_unconfirmed(world, node, monkeypatch, lists):
+    upstream = world.upstream
+    if lists == "outdated":
+        upstream.stale["/versions"] = upstream.files["/versions"]
+        upstream.remove("web", "1.0.1")
+    else:
+        upstream.statuses = {"/packages/web": 404, NEW: 404, "/versions": 400}
+        monkeypatch.setattr(mirror_of(node).cache, "is_rolled_back", "versions".__eq__)
+    await world.advance(days=8)
+    assert (await request(node, NEW)).status == 404
+
+
+@pytest.mark.parametrize("status", [403, 404, 503])
+async def test_it_is_served_while_the_upstream_refuses_every_file(world, node, status):
+    adjust(node, retry_attempts=0)
+    world.upstream.statuses = dict.fromkeys(world.upstream.files, status)
+    await world.advance(days=8)
+    assert (await request(node, NEW)).body == world.upstream.files[NEW]
+
+
 async def test_a_request_on_another_node_prevents_the_deletion(node):
     await request(node, NEW)
     deletion = cached_files.RowChange(None, None, if_unrequested=True)
