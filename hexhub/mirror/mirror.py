@@ -138,7 +138,7 @@ class Mirror:
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
         self._tarballs = TarballDownloads(
-            files, self.names, self.releases, self.verdicts, self.detection
+            upstream, files, self.names, self.releases, self.verdicts, self.detection
         )
 
     @property

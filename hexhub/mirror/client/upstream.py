@@ -62,6 +62,15 @@ READ_AHEAD_PAUSE_S = 3600.0
 """After a 429, the remaining rate limit belongs to clients."""
 GONE = frozenset({403, 404, 410})
 """Object stores return 403 for a key that does not exist."""
+DELETION_CHECK_S = 6.0
+"""With the waits for an entry and the lists, it is below mix's timeout."""
+_REQUEST_ERRORS = (
+    ClientError,
+    OSError,
+    ValueError,
+    http_client.NotAllowed,
+    http_client.TooManyRedirects,
+)
 
 KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
 KEY_COMMAND = "hexhub mirror key SHA256:…"
@@ -239,13 +248,7 @@ class Upstream:
         if may_request and self.limits.is_receiving and self._slots.size("small archive"):
             url = URL(f"{self.settings.urls[site]}/{path}", encoded=True)
             headers = self.settings.credentials(site)
-            with suppress(
-                ClientError,
-                OSError,
-                ValueError,
-                http_client.NotAllowed,
-                http_client.TooManyRedirects,
-            ):
+            with suppress(*_REQUEST_ERRORS):
                 async with (
                     self._slots.hold("small archive"),
                     self._client.open(
@@ -328,6 +331,25 @@ class Upstream:
         if status in (200, 304) or (is_listless and not is_known):
             return ""
         return f"the upstream returned {refusal_messages.describe(status, message)} for /{path}"
+
+    async def has_deleted(self, path: str) -> bool:
+        """Whether the repository refuses a file, unless it refuses everything, like a web filter."""
+
+        async def refuses(file: str) -> bool:
+            url = URL(f"{self.settings.urls['repo']}/{file}", encoded=True)
+            headers = self.settings.credentials("repo")
+            async with self._client.open(
+                "GET", url, headers=headers, redirects=REDIRECTS_MAX
+            ) as reply:
+                return reply.status in GONE
+
+        is_refused = False
+        if not self.settings.offline and self.circuit.state == "closed":
+            with suppress(*_REQUEST_ERRORS):
+                async with asyncio.timeout(DELETION_CHECK_S), self._slots.hold("urgent"):
+                    is_refused = await refuses(path)
+                    return is_refused and not await refuses("names")
+        return is_refused
 
     async def probe_public_key(self) -> Fetched:
         """Request the repository's public key once, with the timeout of a probe.

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum, auto
 
-from cluster import ClusterError
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
@@ -16,15 +14,13 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
 from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
+from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
 from hexhub.mirror.releases import offline
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.schema import PUBLIC
-
-CONFIRMATION_S = 8.0
-"""The wait for an unrequested tarball's entry. With the usual waits, it is below mix's timeout."""
 
 
 class Lookup(StrEnum):
@@ -55,12 +51,14 @@ class ResolvedRelease:
 class TarballDownloads:
     def __init__(
         self,
+        upstream: Upstream,
         files: VerifiedFiles,
         names: PrivateNames,
         releases: ReleaseStatuses,
         verdicts: UpstreamVerdicts,
         detection: HubDetection,
     ) -> None:
+        self._upstream = upstream
         self._detection = detection
         self._files = files
         self._index = files.index
@@ -99,17 +97,12 @@ class TarballDownloads:
 
     async def _resolve_unrequested(self, name: str, version: str) -> ResolvedRelease:
         """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
-        release, policy = await self.package_with(name, version), self._files.package
-        entry = release.entry
-        if entry and entry.failed and self._cache.running.is_fetching(entry.row.path):
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CONFIRMATION_S):
-                    await self._cache.revalidate(entry.row, policy, CONFIRMATION_S, policy.fresh)
-            release = await self.package_with(name, version)
-        if self._is_disputed(release) and (cached := self._index.get(release.path)):
-            self._index.drop_unrequested(cached)  # the upstream's response to the download decides
-            with suppress(ClusterError):
-                await self._index.commit([release.path])  # or a member would return its copy
+        release = await self.package_with(name, version)
+        is_stale = release.entry is not None and release.entry.state == "stale"
+        if (is_stale or self._is_disputed(release)) and await self._upstream.has_deleted(
+            release.path
+        ):
+            raise NotFound
         return release
 
     def _is_disputed(self, release: ResolvedRelease) -> bool:

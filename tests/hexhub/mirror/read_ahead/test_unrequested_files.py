@@ -114,12 +114,14 @@ async def test_its_first_request_waits_for_a_slow_upstream(world, node, monkeypa
     assert (await request(node, NEW)).status == (404 if is_removed else 200)
 
 
-@pytest.mark.parametrize("lists", ["outdated", "rolled back"])
+@pytest.mark.parametrize("lists", ["outdated", "unchanged", "rolled back"])
 async def test_the_upstream_decides_if_a_removal_is_unconfirmed(world, node, monkeypatch, lists):
     upstream = world.upstream
     if lists == "outdated":
         upstream.stale["/versions"] = upstream.files["/versions"]
         upstream.remove("web", "1.0.1")
+    elif lists == "unchanged":
+        upstream.statuses = {"/packages/web": 404, NEW: 404}
     else:
         upstream.statuses = {"/packages/web": 404, NEW: 404, "/versions": 400}
         monkeypatch.setattr(mirror_of(node).cache, "is_rolled_back", "versions".__eq__)
@@ -128,7 +130,10 @@ async def test_the_upstream_decides_if_a_removal_is_unconfirmed(world, node, mon
 
 
 @pytest.mark.parametrize("status", [403, 404, 503])
-async def test_it_is_served_while_the_upstream_refuses_every_file(world, node, status):
+async def test_it_is_served_while_the_upstream_refuses_every_file(world, node, monkeypatch, status):
+    monkeypatch.setattr(
+        mirror_of(node).verified.removals, "contradicted_versions", lambda _: {"1.0.1"}
+    )
     adjust(node, retry_attempts=0)
     world.upstream.statuses = dict.fromkeys(world.upstream.files, status)
     await world.advance(days=8)
