@@ -70,6 +70,24 @@ def is_login_of(row: ScimUser, user: User) -> bool:
     return row.user_name.lower() in (user.username, *user.verified_addresses)
 
 
+def was_mistaken(view: View, before: ScimUser, row: ScimUser) -> bool:
+    """Whether a new address corrects one whose account matches another active user's login."""
+    user = account_of(view, before)
+    if (
+        user is None
+        or not (before.is_active and row.is_active)
+        or row.mailboxes == before.mailboxes
+    ):
+        return False
+    if is_login_of(before, user) or any(
+        digest(each) in row.mailboxes for each in user.verified_addresses
+    ):
+        return False
+    return any(
+        each.is_active and is_login_of(each, user) for each in of_account(view, user.username)
+    )
+
+
 def record(tx: Transaction, user: User | None) -> None:
     """Call this before and after an address changes, in case an earlier release set it."""
     for _ in range(NEW_MATCHES_MAX):

@@ -226,6 +226,8 @@ def _inherit_matches(
     match, at = before.address_match, before.reactivated_at
     if _is_newcomer(before, row, now):
         match = at = None
+    elif address_matches.was_mistaken(view, before, row):
+        match = None
     elif row.is_active and not before.is_active:
         # A user who was provisioned as inactive has not left.
         at = (

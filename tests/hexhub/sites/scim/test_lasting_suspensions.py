@@ -207,6 +207,16 @@ async def test_an_employee_is_resumed_after_the_removal_of_a_second_login(scim):
     assert not await works(olaf)
 
 
+async def test_a_corrected_address_moves_the_match_from_a_colleagues_account(scim):
+    olaf = await scim.hub.user("olaf", address=ADDRESS)
+    ann = await scim.hub.user("ann", address="ann@acme.example")
+    await scim.add("olaf", "1")
+    id = await scim.add("olaf", "2", userName="ann@acme.example")
+    await update(scim, id, emails=[{"value": "ann@acme.example"}])
+    await leave(scim, id, "deactivate")
+    assert (await works(olaf), await works(ann)) == (True, False)
+
+
 async def test_a_first_activation_does_not_turn_a_correction_into_a_newcomer(scim):
     olaf = await scim.hub.user("olaf", address=ADDRESS)
     id = await scim.add("olaf", "wrong", active=False)
