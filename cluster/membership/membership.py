@@ -72,6 +72,7 @@ BEHIND_MAX: Final = 5000
 """How many entries a new member may be behind when it is added; it catches up within moments."""
 DEADLINE_SECONDS: Final = 8.0
 REQUEST_SECONDS: Final = 2.0
+TRANSFER_ATTEMPTS: Final = 3
 RETRY_SECONDS: Final = 0.25
 STALLED_COPY_SECONDS: Final = 300.0
 """The leader abandons the copy for a joining node that makes no progress for this long."""
@@ -281,7 +282,11 @@ class Membership:
 
     async def transfer(self, name: str | None) -> None:
         """Transfer leadership. Raises NotJoined, NoLeader."""
-        await self._send_to_leader(Transfer(name))
+        for _ in range(TRANSFER_ATTEMPTS):  # a leader reports success whichever member is elected
+            await self._send_to_leader(Transfer(name))
+            leader = self._node.raft.leader if self._node.raft else None
+            if name is None or (leader is not None and name_of(leader) == name):
+                return
 
     async def _send_to_leader(
         self, request: Request, replies: list[Reply | None] | None = None

@@ -200,6 +200,16 @@ async def test_leadership_can_be_transferred(members: Members) -> None:
     assert await a.store.transact(increment, "c") == 1
 
 
+async def test_a_transfer_is_repeated_if_another_member_wins_the_election(members, monkeypatch):
+    nodes = await members.three()
+    leader = await members.leader(*nodes)
+    wanted, winner = (each for each in nodes if each is not leader)
+    transfer = leader.raft.transfer
+    monkeypatch.setattr(leader.raft, "transfer", lambda _, done: transfer(winner.raft.member, done))
+    await wanted.transfer(wanted.settings.name)
+    assert wanted.leading
+
+
 async def test_a_member_that_leaves_restarts_as_an_empty_single_node(members: Members) -> None:
     a, b, c = await members.three()
     await a.store.transact(increment, "c")
