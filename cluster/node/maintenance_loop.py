@@ -32,6 +32,8 @@ log = logging.getLogger("cluster.node")
 WATCH_SECONDS = 0.25
 HEALTHY_WATCH_FACTOR = 4
 LOST_SECONDS = 3.0
+DEPARTURE_SECONDS = 5.0
+"""A member that has left still verifies its handover, and a higher version would reject it."""
 CONTACT = "contact"
 
 
@@ -57,7 +59,7 @@ class MaintenanceLoop:
     async def run(self, raft: Raft, state: State) -> None:
         """Run until canceled."""
         lost_since = outside_at = self._loop.time()
-        healthy = False
+        healthy, members, upgrade_at = False, raft.members, lost_since
         while True:
             await asyncio.sleep(WATCH_SECONDS * (HEALTHY_WATCH_FACTOR if healthy else 1))
             healthy = self._is_healthy(raft)
@@ -71,9 +73,13 @@ class MaintenanceLoop:
                 self._node.waits_for = ""
             if raft.quorum or raft.leading:
                 lost_since = now
+            before, members = members, raft.members
+            if before - members:
+                upgrade_at = now + DEPARTURE_SECONDS
             if raft.quorum and raft.leading:
                 self._expire_replicas(raft, now)
-                await self._raise_versions(raft, state)
+                if now >= upgrade_at:
+                    await self._raise_versions(raft, state)
             self._network.versions.disconnect_outdated(raft)
             if self._node.drained and raft.ready:
                 await yield_leadership(self._node, self._network)

@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+import time
+from unittest.mock import Mock, patch
 
 import msgspec
 import pytest
@@ -11,6 +13,7 @@ from cluster import Node, NoLeader, NotJoined, Schema, SchemaTooNew
 from cluster.consensus import contact, snapshots
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.membership import roles, versions
+from cluster.node import maintenance_loop
 from cluster.storage import log_entries
 from tests.cluster.members import FakeDiscovery, get, known, peers_of, written
 from tests.cluster.network import SlowNetwork
@@ -375,6 +378,27 @@ async def test_only_a_running_replica_postpones_a_migration(members, monkeypatch
     assert r.store.schema_number == 1
     r = await members.reopen("r", schema=new)
     await eventually(lambda: r.store.schema_number == 2)
+
+
+@pytest.mark.release
+async def test_a_migration_waits_for_the_handover_of_the_last_older_member(members, monkeypatch):
+    async def wait_for_maintenance():
+        with patch.object(a._maintenance, "_expire_replicas") as step:
+            await eventually(lambda: step.call_count >= 3)
+
+    old, new = Schema(number=1), Schema(number=2)
+    new.migration(2)(lambda tx: None)
+    a = await members.open("a", old)
+    r = await add_replica(members, a, schema=old)
+    await a.promote("r")
+    a = await members.reopen("a", schema=new, bind=a.address)
+    await members.leader(a, r)
+    monkeypatch.setattr(maintenance_loop, "DEPARTURE_SECONDS", 3600)
+    await r.leave()
+    await wait_for_maintenance()
+    assert a.store.schema_number == 1
+    a._maintenance._loop = Mock(time=lambda: time.monotonic() + 3600)
+    await eventually(lambda: a.store.schema_number == 2)
 
 
 @pytest.mark.release
