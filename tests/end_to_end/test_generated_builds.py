@@ -40,7 +40,7 @@ def committed_project(lab, folder, version, deps, selector="current"):
         render(f"mix-{each}", Target(url, "acme")) for each in ("options", "selector")
     )
     if selector == "0.6.0":
-        options, lines = options.splitlines()[0], setup_page.selector_of_0_6_0(url)
+        options, lines = re.search("(?m)^hex:.*", options)[0], setup_page.selector_of_0_6_0(url)
     setup_page.commit_lines(project, options, lines)
     return project
 
