@@ -72,20 +72,14 @@ def is_login_of(row: ScimUser, user: User) -> bool:
 
 def was_mistaken(view: View, before: ScimUser, row: ScimUser) -> bool:
     """Whether a new address corrects one whose account matches another active user's login."""
-    user = account_of(view, before)
-    if (
-        user is None
-        or not (before.is_active and row.is_active)
-        or row.mailboxes == before.mailboxes
-    ):
+    user, is_active = account_of(view, before), before.is_active and row.is_active
+    if user is None or not is_active or row.mailboxes == before.mailboxes:
         return False
-    if is_login_of(before, user) or any(
-        digest(each) in row.mailboxes for each in user.verified_addresses
-    ):
+    has_address = any(digest(each) in row.mailboxes for each in user.verified_addresses)
+    if has_address or is_login_of(before, user):
         return False
-    return any(
-        each.is_active and is_login_of(each, user) for each in of_account(view, user.username)
-    )
+    matches = of_account(view, user.username)
+    return any(each.is_active and is_login_of(each, user) for each in matches)
 
 
 def record(tx: Transaction, user: User | None) -> None:

@@ -99,9 +99,8 @@ class TarballDownloads:
         """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
         release = await self.package_with(name, version)
         is_stale = release.entry is not None and release.entry.state == "stale"
-        if (is_stale or self._is_disputed(release)) and await self._upstream.has_deleted(
-            release.path
-        ):
+        is_doubtful = is_stale or self._is_disputed(release)
+        if is_doubtful and await self._upstream.has_deleted(release.path):
             raise NotFound
         return release
 
