@@ -83,10 +83,14 @@ install_test_environment "$install"
 [ -z "$install" ] || install_test_programs "${tier:-default}"
 select_mix
 cd -- "$ROOT"
+while [ $# != 0 ]; do # pytest takes the value of `--subject cluster` for a path
+  if [ "$1" = --subject ] && [ $# -gt 1 ]; then options+=("$1=$2") && shift; else options+=("$1"); fi
+  shift
+done
 use_memory
 unset PYTHONDONTWRITEBYTECODE # cached bytecode halves the startup time of test nodes
 # Four workers keep two cores busy while tests wait for elections. Each file stays on one worker
 # to share its fixtures. The last -n wins: pass `-n 0` to debug. A crashed worker restarts only
 # once, because it reruns its file and would crash again.
 exec "$VENV/bin/python" -m pytest -n 4 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
-  ${options[@]+"${options[@]}"} "$@"
+  ${options[@]+"${options[@]}"}

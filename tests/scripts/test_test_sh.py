@@ -31,6 +31,10 @@ def test_arguments_are_passed_to_pytest_and_its_exit_code_is_returned(checkout: 
     assert (code, output) == (5, f"{RAN} -k a or b tests/x\n")
 
 
+def test_a_subject_with_the_name_of_a_directory_is_not_passed_as_a_path(checkout):
+    assert checkout.run("test.sh", "--subject", "cluster")[1] == f"{RAN} --subject=cluster\n"
+
+
 def test_the_long_run_selects_every_marker(checkout: Checkout) -> None:
     _, output, _ = checkout.run("test.sh", "--long", "-x")
     assert output == f"{RAN} -m long or not long -x\n"
