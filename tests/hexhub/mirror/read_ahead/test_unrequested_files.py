@@ -129,6 +129,14 @@ async def test_the_upstream_decides_if_a_removal_is_unconfirmed(world, node, mon
     assert (await request(node, NEW)).status == 404
 
 
+async def test_the_upstream_decides_if_only_the_list_omits_it(world, node):
+    world.upstream.stale["/packages/web"] = world.upstream.files["/packages/web"]
+    world.upstream.remove("web", "1.0.1")
+    world.upstream.publish("extra", "1.0.1")
+    await follow(world, node)
+    assert (await request(node, NEW)).status == 404
+
+
 @pytest.mark.parametrize("status", [403, 404, 503])
 async def test_it_is_served_while_the_upstream_refuses_every_file(world, node, monkeypatch, status):
     monkeypatch.setattr(
