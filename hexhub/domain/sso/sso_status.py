@@ -120,11 +120,21 @@ def _may_have_access(view: View, issuer: str, row: ScimUser) -> bool:
     if row.is_active or scim.earlier_issuer(view, issuer, None, row.external_id):
         return True
     accounts = filter(None, (address_matches.account_of(view, row), scim.holder_of(view, row)))
-    return any(
+    return _other_login(view, row) is not None or any(
         not any(other.is_active for other in address_matches.of_account(view, each.username))
         for each in accounts
         if not each.disabled
     )
+
+
+def _other_login(view: View, leaver: ScimUser) -> ScimUser | None:
+    """Return the user that kept a deactivation from reaching the account with the same address."""
+    holder = scim.holder_of(view, leaver)
+    if holder is None or holder.disabled or leaver.address_match or leaver.exact_match:
+        return None
+    # A user who was created after the deactivation is a newcomer or a rehire.
+    active = (each for each in address_matches.of_account(view, holder.username) if each.is_active)
+    return next((each for each in active if each.created_at <= leaver.updated_at), None)
 
 
 def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
@@ -155,6 +165,11 @@ def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
     if scim.earlier_issuer(view, issuer, None, row.external_id):
         return "its account belongs to an earlier issuer URL"
     if not row.is_active:
+        if other := _other_login(view, row):
+            reason += (
+                f"; the account with its address remains active through {other.user_name}: "
+                "deactivate that user if the employee has left, or else delete this one"
+            )
         return f"deactivated, {reason}"
     if name := deleted_accounts.find(view, issuer, None, row.external_id, row.mailbox):
         return f"its deleted account {name} remains suspended; for a rehire, run `hexhub user resume {name}`"

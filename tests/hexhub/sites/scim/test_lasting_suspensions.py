@@ -196,6 +196,17 @@ async def test_each_login_of_a_shared_mailbox_suspends_its_account(scim, leaver)
     assert await listed(scim, "address_conflicts") == {}
 
 
+@pytest.mark.parametrize("is_linked", [False, True])
+async def test_a_deactivated_login_is_reported_while_another_controls_the_account(scim, is_linked):
+    first = await scim.add("olaf", "1")
+    if is_linked:
+        await scim.sign_in("olaf", "1")
+    await leave(scim, await scim.add("olaf", "2", userName="new-olaf"), "deactivate")
+    assert f"active through {ADDRESS}" in (await listed(scim, "unmatched_scim_users"))["new-olaf"]
+    await leave(scim, first, "deactivate")
+    assert await listed(scim, "unmatched_scim_users") == {}
+
+
 async def test_an_employee_is_resumed_after_the_removal_of_a_second_login(scim):
     olaf = await scim.hub.user("olaf", address=ADDRESS)
     owner, second = await scim.add("olaf", "1"), await scim.add("olaf", "2", userName="adm-olaf")
