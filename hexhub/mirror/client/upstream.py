@@ -246,18 +246,22 @@ class Upstream:
         progress.follow(self.limits.archives)
         may_request = self.circuits[site].state == "closed"
         if may_request and self.limits.is_receiving and self._slots.size("small archive"):
-            url = URL(f"{self.settings.urls[site]}/{path}", encoded=True)
-            headers = self.settings.credentials(site)
             with suppress(*_REQUEST_ERRORS):
                 async with (
                     self._slots.hold("small archive"),
-                    self._client.open(
-                        "HEAD", url, headers=headers, redirects=REDIRECTS_MAX
-                    ) as head,
+                    self._open("HEAD", site, path) as head,
                 ):
                     if head.status == 200 and 0 < (head.content_length or 0) <= SMALL:
                         return "small archive"
         return "archive"
+
+    def _open(
+        self, method: str, site: Site, path: str, etag: str | None = None
+    ) -> AbstractAsyncContextManager[ClientResponse]:
+        """Send one request, which is not retried and affects no circuit breaker."""
+        url = URL(f"{self.settings.urls[site]}/{path}", encoded=True)
+        headers = self.settings.credentials(site) | ({"If-None-Match": etag} if etag else {})
+        return self._client.open(method, url, headers=headers, redirects=REDIRECTS_MAX)
 
     def _circuit(self, site: Site, path: str) -> SiteCircuit:
         return self.list_circuit if _is_list(site, path) else self.circuits[site]
@@ -318,16 +322,15 @@ class Upstream:
         path = known_path or "names"
         if self.circuit.is_paused or self.list_circuit.is_paused:
             return "the upstream has requested a pause (Retry-After)"
-        url = URL(f"{self.settings.urls['repo']}/{path}", encoded=True)
-        headers = self.settings.credentials("repo") | ({"If-None-Match": etag} if etag else {})
-        async with self._client.open("GET", url, headers=headers, redirects=REDIRECTS_MAX) as reply:
+        async with self._open("GET", "repo", path, etag) as reply:
             status = reply.status
             message = self._refusals.record(status, reply.headers, self.settings.auth_key)
             is_page = status == 200 and reply.content_type == "text/html"
             if is_page and (await reply.content.read(64)).lstrip().startswith(b"<"):
                 return f"a web page was returned for /{path}, probably by a proxy or web filter"
         is_listless = status in GONE if self.name == PUBLIC else status < 500
-        is_known = known_path or (self.name == PUBLIC and url.host == "repo.hex.pm")
+        host = URL(self.settings.urls["repo"], encoded=True).host
+        is_known = known_path or (self.name == PUBLIC and host == "repo.hex.pm")
         if status in (200, 304) or (is_listless and not is_known):
             return ""
         return f"the upstream returned {refusal_messages.describe(status, message)} for /{path}"
@@ -336,11 +339,7 @@ class Upstream:
         """Whether the repository refuses a file, unless it refuses everything, like a web filter."""
 
         async def refuses(file: str) -> bool:
-            url = URL(f"{self.settings.urls['repo']}/{file}", encoded=True)
-            headers = self.settings.credentials("repo")
-            async with self._client.open(
-                "GET", url, headers=headers, redirects=REDIRECTS_MAX
-            ) as reply:
+            async with self._open("GET", "repo", file) as reply:
                 return reply.status in GONE
 
         is_refused = False
