@@ -120,7 +120,7 @@ class Mirror:
         )
         self.licenses = UpstreamLicenses(files, self.names)
         self.verdicts = UpstreamVerdicts(
-            upstream, files, self.licenses, active_rules, self.detection
+            upstream, files, self.licenses, active_rules, self.detection, self.poller
         )
         self.search = UpstreamSearch(upstream, files, self.names)
         self.offline = OfflineRegistry(upstream, files, self.names)

@@ -20,6 +20,7 @@ from hexhub.domain.operations import stored_facts
 from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
+from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.mirror.cache.rejections import LISTS
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied
@@ -87,6 +88,13 @@ class UpstreamRemovals:
         ):
             return frozenset(row.contradicted)
         return frozenset()
+
+    def is_disputed(self, known: KnownPackage, version: str) -> bool:
+        """Whether the list or the entry has omitted a release, without proving its removal."""
+        release = known.releases.get(version)
+        if release is not None and Contradiction.UNLISTED in release.contradiction:
+            return True
+        return version in self.contradicted_versions(known.name)
 
     def _current_dispute(self, name: str) -> _Dispute | None:
         row, dispute = self._index.get(f"packages/{name}"), self._disputes.get(name)

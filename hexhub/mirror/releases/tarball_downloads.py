@@ -11,7 +11,6 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
-from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
@@ -99,17 +98,10 @@ class TarballDownloads:
         """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
         release = await self.package_with(name, version)
         is_stale = release.entry is not None and release.entry.state == "stale"
-        is_doubtful = is_stale or self._is_disputed(release)
+        is_doubtful = is_stale or self._files.removals.is_disputed(release.known, version)
         if is_doubtful and await self._upstream.has_deleted(release.path):
             raise NotFound
         return release
-
-    def _is_disputed(self, release: ResolvedRelease) -> bool:
-        """Whether the list or the entry has omitted a release, without proving its removal."""
-        listed = release.known.releases.get(release.version)
-        if listed is not None and Contradiction.UNLISTED in listed.contradiction:
-            return True
-        return release.version in self._files.removals.contradicted_versions(release.known.name)
 
     async def decide(self, release: ResolvedRelease) -> datetime | None:
         """Apply the rules, and return when their verdict ends. Raises RefusedByRule."""

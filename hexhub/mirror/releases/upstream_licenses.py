@@ -56,9 +56,11 @@ class UpstreamLicenses:
         if found is None:
             cache, path = self._files.cache, f"tarballs/{name}-{release.version}.tar"
             policy = self._files.tarball if patient else replace(self._files.tarball, slow_wait_s=0)
+            # A use would retain a tarball that was read ahead, without a check for its removal.
+            find = cache.look_up if self._files.index.get(path) else cache.get
             with suppress(NotFound, BadUpstreamResponse):
                 copy, found = await cache.read(
-                    lambda: cache.get(path, policy), lambda copy: self.read(copy.row)
+                    lambda: find(path, policy), lambda copy: self.read(copy.row)
                 )
                 self._record(name, release, copy.row, found)
                 if copy.state == "miss":

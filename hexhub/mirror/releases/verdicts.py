@@ -25,6 +25,7 @@ from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases import upstream_licenses
 from hexhub.mirror.releases.upstream_licenses import Licenses, UpstreamLicenses
@@ -70,7 +71,9 @@ class UpstreamVerdicts:
         licenses: UpstreamLicenses,
         active_rules: ActiveRules,
         detection: HubDetection,
+        poller: ListPoller,
     ) -> None:
+        self._poller = poller
         self._upstream = upstream
         self._detection = detection
         self._files = files
@@ -165,7 +168,7 @@ class UpstreamVerdicts:
         if package is None or not package.releases or not rules.rules:
             return PackageVerdicts({})
         if download and rules.asks_for_licenses:
-            self._request_license(package)
+            await self._request_license(known, upstream_licenses.newest(package).version)
         own: Mapping[str, Licenses] = {}
         fallback, error, guessed = None, None, frozenset[str]()
         has_licenses = True
@@ -202,11 +205,20 @@ class UpstreamVerdicts:
         until = self._until(known, next_expiry(blocked), has_licenses=has_licenses)
         return PackageVerdicts(blocked, unchecked, error if unchecked else None, until)
 
-    def _request_license(self, package: wire.RegistryPackage) -> None:
-        """An export must have the tarball that a license rule needs, even if it was read ahead."""
-        version = upstream_licenses.newest(package).version
-        if self.rules.needs_licenses(package.name, version):
-            self._files.index.record_request(f"tarballs/{package.name}-{version}.tar")
+    async def _request_license(self, known: KnownPackage, version: str) -> None:
+        """An export must have the tarball that a license rule needs, even if it was read ahead.
+
+        A requested tarball outlasts its removal, so one that may be removed stays unrequested.
+        """
+        files, name = self._files, known.name
+        if not self.rules.needs_licenses(name, version) or files.removals.is_disputed(
+            known, version
+        ):
+            return
+        as_of, fresh = known.as_of, files.package.fresh
+        is_fresh = as_of and fresh and files.cache.now() - as_of < fresh
+        if is_fresh or await self._poller.confirmation(f"packages/{name}"):
+            files.index.record_request(f"tarballs/{name}-{version}.tar")
 
     async def had_cooldown(self, package: wire.RegistryPackage, at: datetime) -> bool:
         """Whether any release was too young for the current cooldown rules at an earlier time."""

@@ -137,6 +137,23 @@ async def test_the_upstream_decides_if_only_the_list_omits_it(world, node):
     assert (await request(node, NEW)).status == 404
 
 
+@pytest.mark.parametrize("doubt", ["stale entry", "unlisted"])
+async def test_a_license_rule_does_not_retain_a_release_that_may_be_removed(world, node, doubt):
+    upstream = world.upstream
+    await add_rules(node, "license deny AGPL-*")
+    upstream.stale["/packages/web"] = upstream.files["/packages/web"]
+    upstream.remove("web", "1.0.1")
+    if doubt == "unlisted":
+        upstream.publish("extra", "1.0.1")
+        await follow(world, node)
+    else:
+        upstream.statuses = {"/packages/web": 400, "/versions": 400}
+        await world.advance(days=8)
+    assert (await request(node, "/repo/packages/web")).status == 200
+    assert NEW[1:] in unrequested(node)
+    assert (await request(node, f"/repo{NEW}")).status == 404
+
+
 @pytest.mark.parametrize("status", [403, 404, 503])
 async def test_it_is_served_while_the_upstream_refuses_every_file(world, node, monkeypatch, status):
     monkeypatch.setattr(
