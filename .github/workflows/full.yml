@@ -28,6 +28,7 @@ jobs:
           - default-3.12
           - default-3.13
           - default-3.14
+          - default-3.15
           - extended
           - shard-1
           - shard-2

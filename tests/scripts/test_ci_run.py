@@ -64,7 +64,7 @@ def test_any_failure_fails_the_gate(checkout, failing):
 
 def test_the_full_run_continues_after_a_failed_stage_and_names_it(checkout):
     code, calls, errors = run(checkout, "--full", FAILS=shard(2))
-    defaults = [f"test.sh --python 3.{minor}" for minor in (11, 12, 13, 14)]
+    defaults = [f"test.sh --python 3.{minor}" for minor in (11, 12, 13, 14, 15)]
     assert (code, calls[5:]) == (1, [*defaults, EXTENDED, *map(shard, range(1, 7))])
     assert re.findall(r"(\S+) FAILED", errors) == ["shard-2"]
 
