@@ -123,6 +123,7 @@ LOOKS = frozenset(
         "/staged/acme/ledger/1.2.0",
         "/admin",
         "/admin/users",
+        "/admin/jobs",
         "/admin/rules",
     }
 )
