@@ -75,9 +75,9 @@ def table_of(route: Route) -> tuple[str, str, Mapping[str, Expectation]]:
     return "operation", f"{route.method} {route.pattern}", routes.OPERATION
 
 
-def _shape(route: Route) -> str:
+def _shape(pattern: str) -> str:
     """The pattern, whatever its parameters are called."""
-    return re.sub(r"\{\w+\*?\}", "{}", route.pattern)
+    return re.sub(r"\{\w+\*?\}", "{}", pattern)
 
 
 def _matrix_requests() -> Iterator[MatrixRequest]:
@@ -86,11 +86,12 @@ def _matrix_requests() -> Iterator[MatrixRequest]:
     everything = app.router().routes
     sites = defaultdict(set)
     for route in everything:
-        sites[route.method, _shape(route)].add(table_of(route)[0])
+        for pattern in route.patterns:
+            sites[route.method, _shape(pattern)].add(table_of(route)[0])
     for route in everything:
         site, name, table = table_of(route)
         again = (site, name) in seen
-        if again and len(sites[route.method, _shape(route)]) > 1:
+        if again and len(sites[route.method, _shape(route.pattern)]) > 1:
             continue  # at the root a page or the registry answers there
         seen.add((site, name))
         yield MatrixRequest(route.method, route.pattern, site, table[name], again)
