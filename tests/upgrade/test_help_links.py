@@ -21,8 +21,9 @@ def resolves(page, anchor):
     }
 
 
-def test_every_heading_of_the_previous_release_resolves():
-    docs = releases.check_out(releases.PREVIOUS) / "docs"
+@releases.previous_and(releases.V0_8_0)
+def test_every_heading_of_the_previous_release_resolves(release):
+    docs = releases.check_out(release) / "docs"
     links = [
         (file.relative_to(docs).with_suffix("").as_posix(), anchor)
         for file in docs.rglob("*.md")
