@@ -102,6 +102,17 @@ def slots(value):
             yield from slots(value[key])
 
 
+def unchanged_result(document):
+    """If a file lists no members of an organization, its last administrator becomes unmanaged."""
+    notes = [
+        f"Unmanaged members of {name}: mara. A prune does not remove this access. "
+        f"List it in the file, or run: hexhub org member remove {name} mara"
+        for name, organization in (document.get("organizations") or {}).items()
+        if not (organization or {}).get("members")
+    ]
+    return {"changes": []} | ({"notes": notes} if notes else {})
+
+
 @pytest.mark.release
 @pytest.mark.parametrize("examples", [150, pytest.param(1500, marks=pytest.mark.long)])
 async def test_mutated_values_are_refused_or_applied_idempotently(hub, examples):
@@ -118,7 +129,7 @@ async def test_mutated_values_are_refused_or_applied_idempotently(hub, examples)
         data = json.dumps(document).encode()
         if (await pipeline.put(path, data=data)).status != 422:
             again = (await pipeline.put(path, data=data)).value
-            if again != {"changes": []}:
+            if again != unchanged_result(document):
                 failures.append(f"{seed} {key}: {again}"[:250])
     assert not failures, "\n".join(failures)
 
