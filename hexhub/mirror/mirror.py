@@ -28,6 +28,7 @@ from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
@@ -89,8 +90,10 @@ class Mirror:
         *,
         active_rules: ActiveRules,
         folder: Path,
+        open_coordinator: Callable[[Mirror], Coordinator] = lambda mirror: SingleNode(),
     ) -> None:
         self.upstream = upstream
+        self.coordinator = coordinator = open_coordinator(self)
         self.is_public = upstream.name == PUBLIC
         self.trust = trust
         self.index = CacheIndex(
@@ -99,10 +102,12 @@ class Mirror:
         self.cached = Inventory(self.index)
         """The view of `index` for code outside this package."""
         self.store = store
-        self.cache = FileCache(upstream, self.index, storage, small, clock, trust, folder)
+        self.cache = FileCache(
+            upstream, self.index, storage, small, clock, trust, coordinator, folder
+        )
         self.signature_failures = self.cache.signature_failures
         self.signature_retries = SignatureRetries(self.cache, self.cache_policy)
-        self._relay = HeaderRelay(upstream, self.index, self.cache)
+        self._relay = HeaderRelay(upstream, self.index, self.cache, coordinator)
         self.facts = FactStore(self.index, clock)
         self.detection = HubDetection(
             upstream,
@@ -114,7 +119,9 @@ class Mirror:
         )
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
-        self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
+        self.refresher = PackageRefresher(
+            files, self.poller, coordinator, self.names.require_public
+        )
         self.releases = ReleaseStatuses(
             upstream, files, self.poller, self.names, active_rules, self.detection, self._relay
         )
@@ -128,8 +135,10 @@ class Mirror:
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
         allowance = Allowance(upstream, self.detection, store, storage, clock, lambda: self.quota)
-        steps = Steps(upstream, files, self.names, self.verdicts, allowance)
-        self.read_ahead = ReadAhead(files, self.verdicts, active_rules, allowance, steps)
+        steps = Steps(upstream, files, self.names, self.verdicts, allowance, coordinator)
+        self.read_ahead = ReadAhead(
+            files, self.verdicts, active_rules, allowance, steps, coordinator
+        )
         self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0

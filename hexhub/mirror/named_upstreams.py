@@ -231,8 +231,7 @@ class NamedUpstreams:
         self._defaults.detach(mirror)
 
         async def close_later() -> None:
-            if mirror.cache.peers.coordinator is not None:
-                await mirror.cache.peers.coordinator.close()  # peers reconnect to the successor
+            await mirror.coordinator.close()  # peers reconnect to the successor
             with suppress(TimeoutError):
                 async with asyncio.timeout(RETIRED_FOR_S):
                     await self._closing.wait()

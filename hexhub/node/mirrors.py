@@ -21,6 +21,7 @@ from hexhub.derived.invalidation import TopicCounters
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import upstream_work
+from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream
@@ -70,26 +71,33 @@ class MirrorServices:
             self.clock,
             active_rules=self.active_rules,
             folder=self.folder,
+            open_coordinator=self._open_coordinator,
         )
         mirror.index.on_change = self.topics.file_changed
         mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
-        if node.clustered:
-            coordinator = mirror.cache.peers.coordinator = FetchCoordinator(
-                node.streams,
-                node.settings.name,
-                node.members,
-                mirror.fetch_for_peer,
-                self.clock,
-                settings.name,
-                self.health,
-                mirror.cache.running.progress_of,
-            )
-            mirror.upstream.limits.on_slow_progress = coordinator.report_busy_link
-            coordinator.on_link_busy = mirror.upstream.limits.record_members_archive
-            coordinator.on_read_ahead = mirror.read_ahead.steps.run_for_peer
-            mirror.upstream.on_rate_limit = coordinator.report_rate_limit
-            coordinator.on_rate_limit = mirror.upstream.pause_read_ahead
         return mirror
+
+    def _open_coordinator(self, mirror: Mirror) -> Coordinator:
+        """Only the mirror's upstream exists yet. Its other parts are used when a peer calls."""
+        node, upstream = self.node, mirror.upstream
+        if not node.clustered:
+            return SingleNode()
+        coordinator = FetchCoordinator(
+            node.streams,
+            node.settings.name,
+            node.members,
+            mirror.fetch_for_peer,
+            self.clock,
+            upstream.name,
+            self.health,
+            lambda path: mirror.cache.running.progress_of(path),
+        )
+        upstream.limits.on_slow_progress = coordinator.report_busy_link
+        upstream.on_rate_limit = coordinator.report_rate_limit
+        coordinator.on_link_busy = upstream.limits.record_members_archive
+        coordinator.on_read_ahead = lambda step: mirror.read_ahead.steps.run_for_peer(step)
+        coordinator.on_rate_limit = upstream.pause_read_ahead
+        return coordinator
 
 
 def open_mirrors(

@@ -33,6 +33,7 @@ from hexhub.errors import (
     Unreachable,
 )
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.downloading import Downloader
 from hexhub.mirror.cache.failures import Failures
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
@@ -79,6 +80,7 @@ class FileCache:
         small: SmallBlobs,
         clock: Clock,
         trust: Trust,
+        coordinator: Coordinator,
         folder: Path,
     ) -> None:
         self._upstream = upstream
@@ -101,7 +103,14 @@ class FileCache:
             upstream, index, storage, small, self.freshness, self.failures, self.rejections, clock
         )
         self.peers = PeerFetcher(
-            upstream, index, trust, self.freshness, self.storer, self.signature_failures, clock
+            upstream,
+            index,
+            trust,
+            self.freshness,
+            self.storer,
+            self.signature_failures,
+            coordinator,
+            clock,
         )
         self.answers: Counter[str] = Counter()
         """Responses by state, which the HTTP layer counts, and rejected downloads."""
@@ -268,9 +277,7 @@ class FileCache:
         if (row := self.storer.unstored(path)) is not None and self.trust.accepts(row):
             return row
         # The 404 may be this node's refusal, from before it began to delegate its fetches.
-        if self.failures.is_missing(path) and not (
-            self.peers.coordinator and self.peers.coordinator.substitutes
-        ):
+        if self.failures.is_missing(path) and not self.peers.coordinator.substitutes:
             raise NotFound
         failed = self.failures.error(path)
         if failed is not None:
@@ -484,5 +491,4 @@ class FileCache:
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.storer.writer.close()
         await self.freshness.save()
-        if self.peers.coordinator is not None:
-            await self.peers.coordinator.close()
+        await self.peers.coordinator.close()

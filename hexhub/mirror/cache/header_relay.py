@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 
 from hexhub.formats.repository.resource_path import KEY_LISTS, SIGNING_KEYS
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.local_records import ReceivedHeaders
@@ -27,7 +28,10 @@ PEER_WAIT_S = 1.0
 
 
 class HeaderRelay:
-    def __init__(self, upstream: Upstream, index: CacheIndex, cache: FileCache) -> None:
+    def __init__(
+        self, upstream: Upstream, index: CacheIndex, cache: FileCache, coordinator: Coordinator
+    ) -> None:
+        self._coordinator = coordinator
         self._index = index
         self._upstream = upstream
         self._cache = cache
@@ -86,8 +90,7 @@ class HeaderRelay:
 
     async def _copy_from_peers(self, row: CachedFile, *, only_responsible: bool) -> None:
         """Get other members' last headers, without an upstream request."""
-        if (coordinator := self._cache.peers.coordinator) is None:
-            return
+        coordinator = self._coordinator
 
         async def copy_from(member: str) -> None:
             peer_file = await coordinator.cached_copy(member, row.path)

@@ -12,7 +12,8 @@ from hexhub.errors import (
 )
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.policies import (
     PEER_MAX_AGE,
@@ -35,6 +36,7 @@ class PeerFetcher:
         freshness: Freshness,
         storer: FileStorer,
         signature_failures: SignatureFailures,
+        coordinator: Coordinator,
         clock: Clock,
     ) -> None:
         self._upstream = upstream
@@ -44,7 +46,7 @@ class PeerFetcher:
         self._storer = storer
         self._signature_failures = signature_failures
         self._now = clock.now
-        self.coordinator: FetchCoordinator | None = None
+        self.coordinator = coordinator
         """Deduplicates fetches across cluster members."""
         self.on_peer_file: Callable[[ValidatedFile], None] = lambda peer_file: None
         """Receives each file that another member provides."""
@@ -62,7 +64,7 @@ class PeerFetcher:
             and path.startswith("packages/")
             and self._index.get("names") is None  # the upstream may have no lists
         )
-        if self.coordinator is None or not (may_exist or await self.is_listed(path)):
+        if not (may_exist or await self.is_listed(path)):
             return None
         self.coordinator.suspect_upstream()
         if self._index.get(path) is None:
@@ -81,7 +83,7 @@ class PeerFetcher:
         source: the signed registry, this node's own request, or the other voters.
         """
         coordinator = self.coordinator
-        if coordinator is None or max_age is None:
+        if max_age is None:
             return None
         skip: tuple[str, ...] = ()
         while True:
@@ -100,7 +102,6 @@ class PeerFetcher:
         self, path: str, policy: CachePolicy, max_age: timedelta, skip: tuple[str, ...]
     ) -> ValidatedFile | None:
         """Fetch a file through the responsible member outside `skip`, if any. Raises NotFound."""
-        assert self.coordinator is not None
         if self._index.get(path) is None:
             peer_file = await self.coordinator.fetch(
                 path, None, stores_body=self._storer.stores_body(policy), skip=skip

@@ -18,6 +18,7 @@ import msgspec
 
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.client.upstream import Upstream
@@ -77,12 +78,14 @@ class Steps:
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
         allowance: Allowance,
+        coordinator: Coordinator,
     ) -> None:
         self._upstream = upstream
         self._files = files
         self._names = names
         self._verdicts = verdicts
         self._allowance = allowance
+        self._coordinator = coordinator
         self._entry_policy = replace(files.package, is_read_ahead=True)
         self._tarball_policy = replace(files.tarball, is_read_ahead=True)
         self._tarballs = asyncio.Semaphore(TARBALLS_MAX)
@@ -100,8 +103,8 @@ class Steps:
 
     async def run(self, step: Step) -> Result:
         """Perform a step on this node or the responsible member."""
-        path, coordinator = PACKAGES + step.package, self._files.cache.peers.coordinator
-        if coordinator is None or (self.is_cached(path) and not step.with_tarball):
+        path, coordinator = PACKAGES + step.package, self._coordinator
+        if self.is_cached(path) and not step.with_tarball:
             return await self._run_here(step)
         if (member := coordinator.peer_for(path)) is None:
             return await self._run_here(step)

@@ -17,6 +17,7 @@ from functools import partial
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.errors import HubError
 from hexhub.formats.repository.resolution import ANY
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Outcome, Steps
 from hexhub.mirror.read_ahead.walk import Walk
@@ -58,6 +59,7 @@ class ReadAhead:
         rules: ActiveRules,
         allowance: Allowance,
         steps: Steps,
+        coordinator: Coordinator,
     ) -> None:
         self._files = files
         self._index = files.index
@@ -66,6 +68,7 @@ class ReadAhead:
         self._rules = rules
         self.allowance = allowance
         self.steps = steps
+        self._coordinator = coordinator
         self.client_walks: dict[str, asyncio.Task[None]] = {}
         self._finished: dict[str, _Finished] = {}
         self._expired_at: datetime | None = None
@@ -85,9 +88,9 @@ class ReadAhead:
 
     async def run(self) -> None:
         """Walk from the changed packages that are in use, and delete unneeded files."""
-        coordinator, now = self._files.cache.peers.coordinator, self._now()
-        if coordinator is not None and not coordinator.is_refresher():
+        if not self._coordinator.is_refresher():
             return
+        now = self._now()
         self._delete_removed()
         if self._index.is_offline():
             return

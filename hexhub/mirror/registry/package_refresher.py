@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller, is_recently_used
 from hexhub.mirror.signatures.verification import REVERTIBLE
@@ -48,11 +49,13 @@ class PackageRefresher:
         self,
         files: VerifiedFiles,
         poller: ListPoller,
+        coordinator: Coordinator,
         require_public_name: Callable[[str], None],
     ) -> None:
         self._files = files
         self._cache = files.cache
         self._poller = poller
+        self._coordinator = coordinator
         self._require_public_name = require_public_name
         self._retries: dict[str, tuple[datetime, timedelta]] = {}
         """The next attempt and the last delay of each package that is due."""
@@ -71,8 +74,7 @@ class PackageRefresher:
     async def run(self) -> None:
         """Refresh one batch of packages, and write the pending times of use."""
         if self._poller.is_current:
-            coordinator = self._cache.peers.coordinator
-            if coordinator is None or coordinator.is_refresher():
+            if self._coordinator.is_refresher():
                 await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
             refresh_young = partial(self._refresh, max_age=WHILE_YOUNG)
             await for_each(await self._young(), refresh_young, CONCURRENCY)

@@ -286,7 +286,7 @@ async def test_a_cluster_downloads_a_slow_archive_once(voters, link, path):
 @pytest.mark.parametrize("client", ["same member", "other member", "joins"])
 async def test_read_ahead_yields_a_slow_link_to_a_client(voters, link, client):
     owner, other, _ = sorted(
-        voters, key=lambda each: bool(each.hub.mirror.cache.peers.coordinator.peer_for(TARBALL[1:]))
+        voters, key=lambda each: bool(each.hub.mirror.coordinator.peer_for(TARBALL[1:]))
     )
     link.piece = STEP // 2
     step = asyncio.create_task(owner.hub.mirror.read_ahead.steps.run(Step("large", ANY, True)))
@@ -312,7 +312,7 @@ async def test_one_other_member_takes_over_a_download_that_has_stalled(voters, l
     def completed():
         return sum(each.hub.mirror.upstream.results["ok"] for each in others)
 
-    others = [v for v in voters if v.hub.mirror.cache.peers.coordinator.peer_for(TARBALL[1:])]
+    others = [v for v in voters if v.hub.mirror.coordinator.peer_for(TARBALL[1:])]
     requests = asyncio.gather(*(each.client.nobody.get(TARBALL) for each in others))
     await link.outlast_the_limit()
     link.piece, before = 0, completed()

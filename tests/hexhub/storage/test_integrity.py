@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from hexhub.errors import Unavailable
+from hexhub.mirror.cache.coordinator import SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.node import storage_tasks
@@ -203,12 +204,9 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
     mirror = pair.hub.hub.mirror
     rows = {row.path: row for row in mirror.index.all()}
 
-    class Peer:
+    class Peer(SingleNode):
         async def fetch(self, path, newer_than):
             return ValidatedFile(rows[path], mirror.now())
-
-        async def close(self):
-            pass
 
     mirror.cache.peers.coordinator = Peer()
     pair.hub.clock.ahead = timedelta(seconds=age_s)

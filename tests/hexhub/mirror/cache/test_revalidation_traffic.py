@@ -98,9 +98,7 @@ async def test_an_unstored_entry_from_a_member_verifies_a_tarball(world, monkeyp
     for node in nodes:
         monkeypatch.setattr(node.hub.hub.mirror.cache.storer.writer, "store", full)
     mirror = nodes[0].hub.hub.mirror
-    name = next(
-        each for each in NAMES if mirror.cache.peers.coordinator.peer_for(f"packages/{each}")
-    )
+    name = next(each for each in NAMES if mirror.coordinator.peer_for(f"packages/{each}"))
     await mirror.package(name)
     await settle(nodes[0])
     with pytest.raises(Unavailable, match="the disk is full"):

@@ -185,7 +185,7 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
 
     mirror.cache.peers.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
     await poll(polled, seconds=30)
-    mirror.cache.peers.coordinator = None
+    mirror.cache.peers.coordinator = mirror.coordinator
     assert mirror.index.get("versions") == new != old
 
 
