@@ -58,7 +58,9 @@ from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
-from hexhub.mirror.toolchains import builds, installs
+from hexhub.mirror.toolchains.builds import Builds
+from hexhub.mirror.toolchains.elixir_docs import ElixirDocs
+from hexhub.mirror.toolchains.installs import Installers
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.runtime.task_runner import Task
@@ -96,13 +98,13 @@ class Mirror:
         self.coordinator = coordinator = open_coordinator(self)
         self.is_public = upstream.name == PUBLIC
         self.trust = trust
-        self.index = CacheIndex(
+        self.index = index = CacheIndex(
             store, clock, upstream.name, trust.accepts, lambda: upstream.settings.offline
         )
         self.cached = Inventory(self.index)
         """The view of `index` for code outside this package."""
         self.store = store
-        self.cache = FileCache(
+        self.cache = cache = FileCache(
             upstream, self.index, storage, small, clock, trust, coordinator, folder
         )
         self.signature_failures = self.cache.signature_failures
@@ -117,27 +119,40 @@ class Mirror:
         self.verified = files = VerifiedFiles(
             self.index, self.cache, storage, small, self.facts, self.detection
         )
-        self.names = PrivateNames(upstream, files)
-        self.poller = ListPoller(upstream, files)
+        self.names = PrivateNames(upstream, index, cache, files)
+        self.poller = ListPoller(upstream, index, cache, files)
         self.refresher = PackageRefresher(
-            files, self.poller, coordinator, self.names.require_public
+            index, cache, files, self.poller, coordinator, self.names.require_public
         )
         self.releases = ReleaseStatuses(
-            upstream, files, self.poller, self.names, active_rules, self.detection, self._relay
+            upstream,
+            index,
+            cache,
+            files,
+            self.poller,
+            self.names,
+            active_rules,
+            self.detection,
+            self._relay,
         )
-        self.licenses = UpstreamLicenses(files, self.names)
+        self.licenses = UpstreamLicenses(index, cache, files, self.names)
         self.verdicts = UpstreamVerdicts(
-            upstream, files, self.licenses, active_rules, self.detection, self.poller
+            upstream, index, cache, files, self.licenses, active_rules, self.detection, self.poller
         )
-        self.search = UpstreamSearch(upstream, files, self.names)
-        self.offline = OfflineRegistry(upstream, files, self.names)
-        self.imports = CacheImport(files, self.releases, self.cache_policy)
+        self.search = UpstreamSearch(upstream, cache, files, self.names)
+        self.offline = OfflineRegistry(upstream, index, files, self.names)
+        self.installers = Installers(index, cache, files)
+        self.builds = Builds(index, cache, files)
+        self.elixir_docs = ElixirDocs(index, cache, files)
+        self.imports = CacheImport(index, cache, files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
         allowance = Allowance(upstream, self.detection, store, storage, clock, lambda: self.quota)
-        steps = Steps(upstream, files, self.names, self.verdicts, allowance, coordinator)
+        steps = Steps(
+            upstream, index, cache, files, self.names, self.verdicts, allowance, coordinator
+        )
         self.read_ahead = ReadAhead(
-            files, self.verdicts, active_rules, allowance, steps, coordinator
+            index, cache, files, self.verdicts, active_rules, allowance, steps, coordinator
         )
         self.now = clock.now
         self.active_rules = active_rules
@@ -147,7 +162,7 @@ class Mirror:
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
         self._tarballs = TarballDownloads(
-            upstream, files, self.names, self.releases, self.verdicts, self.detection
+            upstream, index, cache, files, self.names, self.releases, self.verdicts, self.detection
         )
 
     @property
@@ -240,16 +255,12 @@ class Mirror:
         await self.names.require_requestable(name)
         return await self.cache.get(f"api/{path}", self.verified.document)
 
-    async def installer_file(self, file: str) -> CacheResult:
-        """A file below `installs/`: a list of builds, its signature, or a build."""
-        return await installs.get(self.verified, file)
-
     async def cache_policy(self, path: str) -> CachePolicy:
         """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
         if self.is_public and path.startswith("installs/"):
-            return await installs.cache_policy(self.verified, path.removeprefix("installs/"))
+            return await self.installers.cache_policy(path.removeprefix("installs/"))
         if self.is_public and path.startswith("builds/"):
-            return await builds.cache_policy(self.verified, path.removeprefix("builds/"))
+            return await self.builds.cache_policy(path.removeprefix("builds/"))
         resource = resource_path.parse(path)
         if resource is None:
             raise NotFound(f"{path} is not a repository path")

@@ -22,7 +22,6 @@ from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER, RELAY_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
-from hexhub.mirror.toolchains import builds
 from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
 from hexhub.storage.backends import layers_of
@@ -161,14 +160,12 @@ async def docs_archive(call: Call, mirror: Mirror, path: str, scope: str) -> Str
 
 async def install(call: Call, mirror: Mirror, file: str) -> StreamResponse:
     """Serve a mirrored Hex or rebar3 installer file from the upstream's `installs/`."""
-    return await _serve(call, mirror, lambda: mirror.installer_file(file), "public", FOR_A_MINUTE)
+    return await _serve(call, mirror, lambda: mirror.installers.get(file), "public", FOR_A_MINUTE)
 
 
 async def build(call: Call, mirror: Mirror, file: str) -> StreamResponse:
     """Serve a mirrored Elixir or OTP build file from the upstream's `builds/`."""
-    return await _serve(
-        call, mirror, lambda: builds.get(mirror.verified, file), "public", FOR_A_MINUTE
-    )
+    return await _serve(call, mirror, lambda: mirror.builds.get(file), "public", FOR_A_MINUTE)
 
 
 async def _serve(

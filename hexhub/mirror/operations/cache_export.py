@@ -30,8 +30,8 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
     result = await _revalidate(mirror, path)
     if path.startswith("installs/") and result.status != "stale":
         try:
-            for file in await installs.successors(mirror.verified, path.removeprefix("installs/")):
-                download = partial(installs.get, mirror.verified, file)
+            for file in await mirror.installers.successors(path.removeprefix("installs/")):
+                download = partial(mirror.installers.get, file)
                 await wait_for_download(mirror, f"installs/{file}", download)
         except HubError as error:
             reason = f"the list selects a newer build, which cannot be fetched: {error}"
@@ -45,8 +45,8 @@ async def _revalidate(mirror: Mirror, path: str) -> FileResult:
     is_build = folder in ("installs", "builds") and not is_list
     try:
         if is_build:
-            get = installs.get if folder == "installs" else builds.get
-            copy = await wait_for_download(mirror, path, lambda: get(mirror.verified, file))
+            get = mirror.installers.get if folder == "installs" else mirror.builds.get
+            copy = await wait_for_download(mirror, path, lambda: get(file))
         else:
             policy = await mirror.cache_policy(path)
             since = mirror.now() if policy.fresh is not None else None

@@ -83,11 +83,10 @@ async def fetch_elixir_docs(mirror: Mirror) -> list[FileResult]:
     No build needs it, and many networks block the host of its list. A file that cannot be cached
     is therefore skipped, with the reason.
     """
-    files = mirror.verified
-    results = [await _fetch(mirror, elixir_docs.LIST_PATH, lambda: elixir_docs.fetch_list(files))]
+    results = [await _fetch(mirror, elixir_docs.LIST_PATH, mirror.elixir_docs.fetch_list)]
     archives: list[FileResult] = []
     # A new release's documentation can follow its builds.
-    for version in (await elixir_docs.listed_versions(files))[:ELIXIR_VERSIONS_TRIED]:
+    for version in (await mirror.elixir_docs.listed_versions())[:ELIXIR_VERSIONS_TRIED]:
         archives = await asyncio.gather(
             *(_fetch_docs(mirror, name, version) for name in elixir_docs.APPLICATIONS)
         )

@@ -18,7 +18,9 @@ import msgspec
 
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.client.upstream import Upstream
@@ -74,12 +76,16 @@ class Steps:
     def __init__(
         self,
         upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
         allowance: Allowance,
         coordinator: Coordinator,
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._upstream = upstream
         self._files = files
         self._names = names
@@ -93,13 +99,13 @@ class Steps:
 
     def is_cached(self, path: str, checksum: bytes | None = None) -> bool:
         """Whether a file needs no download. An entry can arrive before its old tarball's eviction."""
-        row = self._files.index.get(path)
+        row = self._index.get(path)
         return row is not None and checksum in (None, row.checksum)
 
     def is_known(self, package: str) -> bool:
         """Whether a package's entry is cached or being fetched."""
         path = PACKAGES + package
-        return self._files.cache.running.is_fetching(path) or self.is_cached(path)
+        return self._cache.running.is_fetching(path) or self.is_cached(path)
 
     async def run(self, step: Step) -> Result:
         """Perform a step on this node or the responsible member."""
@@ -123,13 +129,13 @@ class Steps:
         name, result = step.package, Result()
         try:
             await self._names.require_requestable(name)
-            result.is_new = await self._cache(name, PACKAGES + name, self._entry_policy)
+            result.is_new = await self._download(name, PACKAGES + name, self._entry_policy)
             if step.with_tarball:
                 async with self._tarballs:  # first, because the rules can change during the wait
                     await self._select(step, result)
                     if (path := result.tarball) is not None:
                         holds = partial(self._selects, step, path)
-                        await self._cache(name, path, self._tarball_policy, holds)
+                        await self._download(name, path, self._tarball_policy, holds)
                 await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
@@ -142,12 +148,12 @@ class Steps:
     async def _require_stored(self, path: str | None) -> None:
         """Storage can refuse a file after its download, which must delay the next attempt."""
         if path is not None:
-            await self._files.index.wait_until_stored(path)
+            await self._index.wait_until_stored(path)
             if not self.is_cached(path):
                 raise NotFound
 
     async def _select(self, step: Step, result: Result) -> None:
-        if (row := self._files.index.get(PACKAGES + step.package)) is None:
+        if (row := self._index.get(PACKAGES + step.package)) is None:
             raise NotFound
         result.checksum = row.checksum
         if step.requirement is None:
@@ -172,7 +178,7 @@ class Steps:
         await self._select(step, result := Result())
         return result.tarball == tarball
 
-    async def _cache(
+    async def _download(
         self,
         name: str,
         path: str,
@@ -180,7 +186,7 @@ class Steps:
         is_selected: Callable[[], Awaitable[bool]] | None = None,
     ) -> bool:
         """Cache a missing file, and return whether this call downloaded it."""
-        cache, allowance = self._files.cache, self._allowance
+        cache, allowance = self._cache, self._allowance
         if self.is_cached(path):
             return False
         async with self._upstream.spare_connection():

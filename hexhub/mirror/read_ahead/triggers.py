@@ -17,7 +17,9 @@ from functools import partial
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.errors import HubError
 from hexhub.formats.repository.resolution import ANY
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Outcome, Steps
 from hexhub.mirror.read_ahead.walk import Walk
@@ -54,6 +56,8 @@ class _Finished:
 class ReadAhead:
     def __init__(
         self,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         verdicts: UpstreamVerdicts,
         rules: ActiveRules,
@@ -61,9 +65,10 @@ class ReadAhead:
         steps: Steps,
         coordinator: Coordinator,
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._files = files
-        self._index = files.index
-        self._now = files.cache.now
+        self._now = self._cache.now
         self._verdicts = verdicts
         self._rules = rules
         self.allowance = allowance

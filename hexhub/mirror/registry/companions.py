@@ -13,6 +13,8 @@ from itertools import islice
 
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 
@@ -22,7 +24,11 @@ REMEMBERED_MAX = 500
 
 
 class Companions:
-    def __init__(self, files: VerifiedFiles, names: PrivateNames) -> None:
+    def __init__(
+        self, index: CacheIndex, cache: FileCache, files: VerifiedFiles, names: PrivateNames
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._files = files
         self._names = names
         self._requested_at: dict[str, datetime] = {}
@@ -31,7 +37,7 @@ class Companions:
         """Note that a client received an entry."""
         if entry is not None and entry.advisories:
             self._requested_at.pop(entry.name, None)
-            self._requested_at[entry.name] = self._files.cache.now()
+            self._requested_at[entry.name] = self._cache.now()
             if len(self._requested_at) > REMEMBERED_MAX:
                 del self._requested_at[next(iter(self._requested_at))]
 
@@ -46,9 +52,9 @@ class Companions:
                 with suppress(HubError):
                     self._names.require_public(other)
                     if self._has_expired(other):
-                        self._files.cache.revalidate_soon(f"packages/{other}", self._files.package)
+                        self._cache.revalidate_soon(f"packages/{other}", self._files.package)
 
     def _has_expired(self, name: str) -> bool:
-        row, fresh = self._files.index.get(f"packages/{name}"), self._files.package.fresh
+        row, fresh = self._index.get(f"packages/{name}"), self._files.package.fresh
         assert fresh is not None
-        return row is not None and self._files.cache.freshness.age(row) >= fresh
+        return row is not None and self._cache.freshness.age(row) >= fresh

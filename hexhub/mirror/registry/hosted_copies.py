@@ -14,6 +14,8 @@ from datetime import timedelta
 from hexhub.domain.rules import release_facts
 from hexhub.errors import HubError, NotFound, Unreachable
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.verified_files import VerifiedFiles, checksum_of
 from hexhub.mirror.signatures.signed_lists import ListedPackage
@@ -22,7 +24,11 @@ LISTS_MAX_AGE = timedelta(seconds=60)
 
 
 class HostedCopies:
-    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
+    def __init__(
+        self, upstream: Upstream, index: CacheIndex, cache: FileCache, files: VerifiedFiles
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._upstream = upstream
         self._files = files
 
@@ -47,12 +53,12 @@ class HostedCopies:
         listed = await self._listed(name, needs_lists)
         if listed is None or release.version not in listed.with_advisories | listed.retired:
             return hosted
-        if self._upstream.settings.offline and not self._files.index.get(f"packages/{name}"):
+        if self._upstream.settings.offline and not self._index.get(f"packages/{name}"):
             return hosted  # no retry could complete the check
         entry = await self._entry(name)
         for original in entry.releases:
             if original.outer_checksum == release.outer_checksum:
-                flags = release_facts.flags_of(entry, original, self._files.cache.now())
+                flags = release_facts.flags_of(entry, original, self._cache.now())
                 if release.version in listed.with_advisories and not flags:
                     raise Unreachable(f"the entry of {name} lacks a listed advisory")
                 return release_facts.with_flags(hosted, [(release, flags)])
@@ -66,7 +72,7 @@ class HostedCopies:
         except NotFound:
             pass  # an upstream without lists would never complete the check
         except (HubError, TimeoutError):
-            if needs_lists and not (settings.offline or self._files.index.get("versions")):
+            if needs_lists and not (settings.offline or self._index.get("versions")):
                 raise Unreachable("the upstream's lists are unavailable") from None
         with suppress(HubError):
             if (lists := await self._files.cached_lists()) is not None:
@@ -75,5 +81,5 @@ class HostedCopies:
 
     async def _entry(self, name: str) -> wire.RegistryPackage:
         files = self._files
-        copy = await files.cache.refresh(f"packages/{name}", files.package, LISTS_MAX_AGE)
+        copy = await self._cache.refresh(f"packages/{name}", files.package, LISTS_MAX_AGE)
         return await files.read_package(copy.row)

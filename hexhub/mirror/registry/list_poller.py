@@ -22,6 +22,7 @@ from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.signatures import list_agreement
 from hexhub.mirror.signatures.list_agreement import Agreement
 from hexhub.mirror.signatures.signed_lists import SignedLists
@@ -58,10 +59,14 @@ def is_recently_used(index: CacheIndex, path: str, now: datetime) -> bool:
 
 
 class ListPoller:
-    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
+    def __init__(
+        self, upstream: Upstream, index: CacheIndex, cache: FileCache, files: VerifiedFiles
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._upstream = upstream
         self._files = files
-        self._now = files.cache.now
+        self._now = self._cache.now
         self._polled: SignedLists | None = None
         self._agreements: LRUCache[str, tuple[int, Agreement]] = LRUCache(AGREEMENTS_MAX)
         self._confirmed: dict[str, datetime] = {}
@@ -105,11 +110,11 @@ class ListPoller:
 
     async def confirmation(self, path: str) -> ValidatedFile | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
-        row = self._files.index.get(path) if self.is_current else None
-        if row is None or self._files.cache.freshness.age(row) >= CONFIRMS_FOR:
+        row = self._index.get(path) if self.is_current else None
+        if row is None or self._cache.freshness.age(row) >= CONFIRMS_FOR:
             return None
         agreement = await self.agreement(row, remember=True)
-        checked_at = self._files.cache.freshness.checked_at(row)
+        checked_at = self._cache.freshness.checked_at(row)
         if agreement is None or not agreement.confirms(checked_at):
             return None
         self._confirmed.setdefault(path, checked_at)
@@ -168,7 +173,7 @@ class ListPoller:
     def _record_uses(self) -> None:
         served, self._served, now = self._served, set(), self._now()
         for path in served:
-            self._files.index.record_use(path, now)
+            self._index.record_use(path, now)
             if path.startswith(PACKAGES):
                 self.used_packages.add(path)
         if served:
@@ -180,7 +185,7 @@ class ListPoller:
             return False
         if self._paused_until is not None and now < self._paused_until:
             return False
-        uses = (self._used_at, self._files.index.recorded_use(USE_MARKER))
+        uses = (self._used_at, self._index.recorded_use(USE_MARKER))
         self._is_idle = all(used is None or now - used >= IDLE_AFTER for used in uses)
         return not self._is_idle
 
@@ -194,14 +199,14 @@ class ListPoller:
             )
         self._polled = lists
         for name in changed:
-            self._files.index.invalidate(PACKAGES + name)
+            self._index.invalidate(PACKAGES + name)
         oldest = self._now() - CONFIRMS_FOR
         for path in [path for path, checked_at in self._confirmed.items() if checked_at <= oldest]:
             del self._confirmed[path]
-            self._files.index.invalidate(path)
+            self._index.invalidate(path)
         self.on_confirmed(self._polled.as_of)
         if self._used_at is not None:
-            self._files.index.record_use(USE_MARKER, self._used_at)
+            self._index.record_use(USE_MARKER, self._used_at)
         if self._failing:
             structlog.get_logger().info(
                 "upstream lists are available again", upstream=self._upstream.name

@@ -24,6 +24,7 @@ from hexhub.domain.rules.known_package import (
     PackageRecords,
 )
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
@@ -41,7 +42,8 @@ class _Memo:
 
 
 class PackageFacts:
-    def __init__(self, files: SignedFiles, store: FactStore) -> None:
+    def __init__(self, cache: FileCache, files: SignedFiles, store: FactStore) -> None:
+        self._cache = cache
         self._files = files
         self.store = store
         self._memo: LRUCache[tuple[str, bool], _Memo] = LRUCache(DECODED_MAX)
@@ -80,7 +82,7 @@ class PackageFacts:
 
     def evidence(self, row: CachedFile, package: wire.RegistryPackage) -> EntryEvidence:
         """Date a cached entry."""
-        at = self._files.cache.freshness.validated_at(row)
+        at = self._cache.freshness.validated_at(row)
         return EntryEvidence(package, row.checksum, row.validated_at or row.fetched_at, at)
 
     async def observe(
@@ -100,9 +102,7 @@ class PackageFacts:
     ) -> KnownPackage:
         current = entries[-1] if entries else None
         at = (
-            self._files.cache.freshness.validated_at(row)
-            if row and (row.flags or row.retained)
-            else None
+            self._cache.freshness.validated_at(row) if row and (row.flags or row.retained) else None
         )
         if at is None and known_package.is_plain(records, entries, listed):
             return known_package.plain(records.name, current)
@@ -131,7 +131,7 @@ class PackageFacts:
 
     def record_flags(self, rejected: wire.RegistryPackage) -> None:
         """Record the flags of a correctly signed entry that may be a rollback. None is withdrawn."""
-        records, now = self.store.get(rejected.name), self._files.cache.now()
+        records, now = self.store.get(rejected.name), self._cache.now()
         changed = []
         for release in rejected.releases:
             if flags := release_facts.flags_of(rejected, release, now):
@@ -156,7 +156,7 @@ class PackageFacts:
     def before_eviction(self, row: CachedFile) -> None:
         """Record the latest validation of an entry's flags, which only its row implies so far."""
         records = self.store.get(row.path.removeprefix("packages/"))
-        at = self._files.cache.freshness.validated_at(row)
+        at = self._cache.freshness.validated_at(row)
         self.store.put(legacy_flags.decode(records, row, at))
         self.store.put(_seen(each, at) for each in records.facts.values() if each.flags)
 

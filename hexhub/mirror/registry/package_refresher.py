@@ -16,7 +16,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller, is_recently_used
 from hexhub.mirror.signatures.verification import REVERTIBLE
@@ -47,13 +49,16 @@ IDLE_RUN_S = 300.0
 class PackageRefresher:
     def __init__(
         self,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         poller: ListPoller,
         coordinator: Coordinator,
         require_public_name: Callable[[str], None],
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._files = files
-        self._cache = files.cache
         self._poller = poller
         self._coordinator = coordinator
         self._require_public_name = require_public_name
@@ -80,13 +85,13 @@ class PackageRefresher:
             await for_each(await self._young(), refresh_young, CONCURRENCY)
             await for_each(self._used(), partial(self._refresh, max_age=AFTER_USE), CONCURRENCY)
             await for_each(await self._overdue(), self._refresh_overdue, CONCURRENCY)
-        await self._files.index.flush_uses()
+        await self._index.flush_uses()
         self.finished.set()
 
     async def _due(self) -> list[str]:
         """Return the packages that a revalidation could bring into agreement with the lists."""
         due = []
-        async for rows in self._files.index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
+        async for rows in self._index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
             due += [row.path for row in rows if await self._is_due(row)]
         self._retries = {path: self._retries[path] for path in due if path in self._retries}
         now = self._cache.now()
@@ -105,7 +110,7 @@ class PackageRefresher:
 
     async def _young(self) -> list[str]:
         """Return the recently used packages that the lists cannot confirm yet."""
-        index, now, found = self._files.index, self._cache.now(), []
+        index, now, found = self._index, self._cache.now(), []
         if index.upstream != PUBLIC:  # a vendor may meter requests
             return []
         async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
@@ -119,7 +124,7 @@ class PackageRefresher:
 
     async def _overdue(self) -> list[str]:
         """Return the recently used packages that the lists will soon stop confirming."""
-        index, now = self._files.index, self._cache.now()
+        index, now = self._index, self._cache.now()
         if self._next_scan is not None and self._next_scan - SCAN_EVERY <= now < self._next_scan:
             return []
         self._attempts = {path: at for path, at in self._attempts.items() if now - at < AFTER_USE}
@@ -140,14 +145,14 @@ class PackageRefresher:
         """Another member's validation counts, so a cluster sends no more requests than one node."""
         self._attempts[path] = self._cache.now()
         await self._refresh(path, REVALIDATE_AFTER)
-        row = self._files.index.get(path)
+        row = self._index.get(path)
         if row is not None and self._cache.freshness.age(row) < REVALIDATE_AFTER:
             del self._attempts[path]  # that member's copy may become overdue within minutes
 
     def _used(self) -> list[str]:
         used, found = self._poller.used_packages, list[str]()
         while used and len(found) < BATCH_MAX:
-            row = self._files.index.get(used.pop())
+            row = self._index.get(used.pop())
             if row is not None and self._cache.freshness.age(row) >= AFTER_USE:
                 found.append(row.path)
         return found
@@ -157,13 +162,13 @@ class PackageRefresher:
         delay = RETRY_MIN if last is None else min(2 * last[1], RETRY_MAX)
         self._retries[path] = (self._cache.now() + delay, delay)
         await self._refresh(path)
-        row = self._files.index.get(path)
+        row = self._index.get(path)
         if row is None or not await self._is_due(row):
             del self._retries[path]
 
     async def _refresh(self, path: str, max_age: timedelta = PEER_MAX_AGE) -> None:
         """A failure leaves the cached copy in place, and is counted like any upstream request."""
-        if not self._poller.is_current or self._files.index.get(path) is None:
+        if not self._poller.is_current or self._index.get(path) is None:
             return
         with suppress(HubError):
             self._require_public_name(path.removeprefix(PACKAGES))

@@ -22,6 +22,8 @@ from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.hosted_copies import HostedCopies
 from hexhub.mirror.registry.verified_files import VerifiedFiles
@@ -49,13 +51,16 @@ CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
 
 
 class PrivateNames:
-    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
+    def __init__(
+        self, upstream: Upstream, index: CacheIndex, cache: FileCache, files: VerifiedFiles
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._upstream = upstream
         self._files = files
-        self.hosted_copies = HostedCopies(upstream, files)
-        self._index = files.index
-        self._store = store = files.index.store
-        self._now = files.cache.now
+        self.hosted_copies = HostedCopies(upstream, index, cache, files)
+        self._store = store = self._index.store
+        self._now = self._cache.now
         self._is_public = upstream.name == PUBLIC
         self._backfilled: bytes | None = None
         """The log history whose former names are complete."""

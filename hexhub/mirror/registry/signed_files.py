@@ -52,8 +52,8 @@ class SignedFiles:
         detection: HubDetection,
     ) -> None:
         self._detection = detection
-        self.index = index
-        self.cache = cache
+        self._index = index
+        self._cache = cache
         self._storage = storage
         self._small = small
         self.trust = cache.trust
@@ -107,7 +107,7 @@ class SignedFiles:
         if old is not None:
             try:
                 before = await self.read_list(old)
-                names = self.index.get("names") if path == "versions" else None
+                names = self._index.get("names") if path == "versions" else None
                 listed = await self.read_list(names) if names is not None else None
             except HubError:
                 pass  # the cached bytes are lost, so there is nothing to compare with
@@ -135,7 +135,7 @@ class SignedFiles:
 
         entries, omitted, rollback = await self.on_thread(check)
         if rollback is not None:
-            with self.cache.rejections.accepting_lasting_rollback(path):
+            with self._cache.rejections.accepting_lasting_rollback(path):
                 raise rollback
         self._lists[path] = (fetched.checksum, entries)
         if fetched.size > SMALL:
@@ -188,7 +188,7 @@ class SignedFiles:
 
     async def has_entry_of_other_key(self, name: str) -> bool:
         """Whether a package's cached entry was admitted with a key other than the configured one."""
-        if (row := self.index.get_any(f"packages/{name}")) is None:
+        if (row := self._index.get_any(f"packages/{name}")) is None:
             return False
         if row.admission is not None:
             return not row.admission.tls_only and not self.trust.accepts(row)
@@ -201,9 +201,9 @@ class SignedFiles:
     async def record_earlier_key(self, name: str) -> None:
         """Call this before dropping an entry, which alone shows the key of tarballs before 0.7.0."""
         if await self.has_entry_of_other_key(name):
-            for row in self.index.all_tarballs(name).values():
+            for row in self._index.all_tarballs(name).values():
                 if row.admission is None:
-                    self.index.put(msgspec.structs.replace(row, admission=EARLIER_KEY))
+                    self._index.put(msgspec.structs.replace(row, admission=EARLIER_KEY))
 
     async def lists(self, max_age: timedelta) -> SignedLists:
         """Return both lists, revalidated unless that happened within `max_age`.
@@ -217,21 +217,21 @@ class SignedFiles:
         return SignedLists(names, versions, min(names_at, versions_at))
 
     async def _revalidate_list(self, path: str, max_age: timedelta) -> tuple[ListEntries, datetime]:
-        copy, entries = await self.cache.read(
-            lambda: self.cache.refresh(path, self.listing, max_age),
+        copy, entries = await self._cache.read(
+            lambda: self._cache.refresh(path, self.listing, max_age),
             lambda copy: self.read_list(copy.row),
         )
         if copy.state == "stale":
             raise Unreachable(f"{path} could not be revalidated")
-        return entries, self.cache.now() - self.cache.freshness.age(copy.row)
+        return entries, self._cache.now() - self._cache.freshness.age(copy.row)
 
     async def cached_lists(self) -> SignedLists | None:
         """Return both lists without an upstream request; None if one is not cached or readable."""
-        names, versions = self.index.get("names"), self.index.get("versions")
+        names, versions = self._index.get("names"), self._index.get("versions")
         if names is None or versions is None:
             return None
         as_of = min(
-            self.cache.freshness.checked_at(names), self.cache.freshness.checked_at(versions)
+            self._cache.freshness.checked_at(names), self._cache.freshness.checked_at(versions)
         )
         try:
             return SignedLists(await self.read_list(names), await self.read_list(versions), as_of)
@@ -240,9 +240,9 @@ class SignedFiles:
 
     async def listed(self, name: str) -> ListEvidence | None:
         """Return a package's entry in the cached `versions`; None if that is missing or unreadable."""
-        row = self.index.get("versions")
+        row = self._index.get("versions")
         retry_at = self._unreadable_until.get(row.checksum) if row else None
-        if row is None or (retry_at is not None and self.cache.now() < retry_at):
+        if row is None or (retry_at is not None and self._cache.now() < retry_at):
             return None
         try:
             if (found := self._listed.get((row.checksum, name))) is None:
@@ -250,19 +250,19 @@ class SignedFiles:
                 found = versions_entry(versions, name), versions.is_partial
                 self._listed[row.checksum, name] = found
         except HubError:  # each attempt may wait for the storage
-            self._unreadable_until = {row.checksum: self.cache.now() + UNREADABLE_FOR}
+            self._unreadable_until = {row.checksum: self._cache.now() + UNREADABLE_FOR}
             return None
         entry, is_partial = found
         return ListEvidence(
-            entry, row.fetched_at, self.cache.freshness.validated_at(row), is_partial
+            entry, row.fetched_at, self._cache.freshness.validated_at(row), is_partial
         )
 
     async def entries(
         self, path: str, newer_than: datetime | None = None, *, patient: bool = True
     ) -> tuple[CacheResult, ListEntries]:
         """Return `names` or `versions` and its encoded entries by package."""
-        return await self.cache.read(
-            lambda: self.cache.get(path, self.listing, newer_than=newer_than, patient=patient),
+        return await self._cache.read(
+            lambda: self._cache.get(path, self.listing, newer_than=newer_than, patient=patient),
             lambda copy: self.read_list(copy.row),
         )
 

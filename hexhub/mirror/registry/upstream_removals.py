@@ -21,6 +21,8 @@ from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.rejections import LISTS
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied
@@ -46,11 +48,18 @@ class _Dispute:
 
 
 class UpstreamRemovals:
-    def __init__(self, files: SignedFiles, facts: PackageFacts, detection: HubDetection) -> None:
+    def __init__(
+        self,
+        index: CacheIndex,
+        cache: FileCache,
+        files: SignedFiles,
+        facts: PackageFacts,
+        detection: HubDetection,
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._detection = detection
         self._files = files
-        self._index = files.index
-        self._cache = files.cache
         self._facts = facts
         self._disputes: LRUCache[str, _Dispute] = LRUCache(DISPUTES_MAX)
 

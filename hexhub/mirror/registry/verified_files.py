@@ -59,8 +59,8 @@ class VerifiedFiles(SignedFiles):
         super().__init__(index, cache, storage, small, detection)
         self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
         """The checksum and admission of each package's latest verified download."""
-        self.facts = PackageFacts(self, facts)
-        self.removals = UpstreamRemovals(self, self.facts, detection)
+        self.facts = PackageFacts(cache, self, facts)
+        self.removals = UpstreamRemovals(index, cache, self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
         cache.peers.on_peer_file = self._note_peer_file
         cache.peers.is_listed = self._is_listed
@@ -102,15 +102,15 @@ class VerifiedFiles(SignedFiles):
         """Whether the cached registry lists a file. Only a current `names` shows that it does not."""
         folder, _, file = path.partition("/")
         with suppress(HubError):
-            if folder == "packages" and (row := self.index.get("names")):
+            if folder == "packages" and (row := self._index.get("names")):
                 if file in (names := await self.read_list(row)):
                     return True
-                is_current = self.cache.freshness.age(row) < ABSENCE_PROOF_AGE
+                is_current = self._cache.freshness.age(row) < ABSENCE_PROOF_AGE
                 return False if is_current and names.proves_absent(file) else None
             name, _, version = file.removesuffix(".tar").partition("-")
-            if folder == "tarballs" and (row := self.index.get(f"packages/{name}")):
+            if folder == "tarballs" and (row := self._index.get(f"packages/{name}")):
                 return True if checksum_of(await self.read_package(row), version) else None
-        return True if path in ("names", "versions") and self.index.get(path) else None
+        return True if path in ("names", "versions") and self._index.get(path) else None
 
     def _note_peer_file(self, peer_file: ValidatedFile) -> None:
         self.facts.store.put(peer_file.removals)
@@ -131,17 +131,17 @@ class VerifiedFiles(SignedFiles):
             raise
         before = await self.previous_entry(old)
         try:
-            with self.cache.rejections.accepting_lasting_rollback(path):
+            with self._cache.rejections.accepting_lasting_rollback(path):
                 await self.removals.refuse_replay(before, new)
         except verification.RolledBack:
             self.facts.record_flags(new)
             raise
-        tarballs = self.index.all_tarballs(name)
+        tarballs = self._index.all_tarballs(name)
         if before is None:
             await self.removals.record_unlisted_tarballs(new, tarballs)
         self._remember(fetched.checksum, new)
         self._downloaded[name] = (fetched.checksum, admission)
-        now = self.cache.now()
+        now = self._cache.now()
         entry = EntryEvidence(new, fetched.checksum, now, now)
         return await self.replace_entry(old, before, entry, admission, tarballs)
 
@@ -186,17 +186,17 @@ class VerifiedFiles(SignedFiles):
         """Let an entry verify the tarballs of another key or of TLS, without a new download."""
         for release in package.releases:
             cached = tarballs.get(release.version)
-            row = self.index.get_any(cached.path) if cached else None
+            row = self._index.get_any(cached.path) if cached else None
             if row is None or row.checksum != release.outer_checksum:
                 continue
             if not self.trust.accepts(row) or (is_tls_only(row) and not admission.tls_only):
-                self.index.put(msgspec.structs.replace(row, admission=admission))
+                self._index.put(msgspec.structs.replace(row, admission=admission))
 
     async def _verify_tarball(
         self, path: str, fetched: Fetched, old: CachedFile | None
     ) -> Verified:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
-        row = self.index.get(f"packages/{name}")
+        row = self._index.get(f"packages/{name}")
         package = await self.read_package(row) if row is not None else None
         version = rest.removesuffix(".tar")
         wanted, admission = checksum_of(package, version), row.admission if row else None

@@ -17,6 +17,7 @@ from typing import TypeAlias
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -31,7 +32,10 @@ Releases: TypeAlias = dict[str, frozenset[str]]
 
 
 class OfflineRegistry:
-    def __init__(self, upstream: Upstream, files: VerifiedFiles, names: PrivateNames) -> None:
+    def __init__(
+        self, upstream: Upstream, index: CacheIndex, files: VerifiedFiles, names: PrivateNames
+    ) -> None:
+        self._index = index
         self._upstream = upstream
         self._files = files
         self._names = names
@@ -42,7 +46,7 @@ class OfflineRegistry:
         """A value that changes whenever the installable releases may; None while online."""
         if not self._upstream.settings.offline:
             return None
-        return self._files.index.changes, self._names.changes
+        return self._index.changes, self._names.changes
 
     async def installable(self, name: str) -> frozenset[str] | None:
         """Return the versions to offer; None if the mirror is online."""
@@ -89,7 +93,7 @@ class OfflineRegistry:
 
     async def _read_releases(self, name: str) -> Releases:
         await asyncio.sleep(0)
-        row, cached = self._files.index.get(f"packages/{name}"), self._files.index.tarballs(name)
+        row, cached = self._index.get(f"packages/{name}"), self._index.tarballs(name)
         if row is None or not cached:
             return {}
         package = await self._files.read_package(row, remember=False)
@@ -112,11 +116,11 @@ class OfflineRegistry:
         if not self._upstream.settings.offline:
             return entries
         cached: dict[str, set[str]] = {}
-        async for rows in self._files.index.batches(TARBALLS):
+        async for rows in self._index.batches(TARBALLS):
             for row in rows:
                 file = row.path.removeprefix(TARBALLS).removesuffix(".tar")
                 name, _, version = file.partition("-")
-                if name in entries and row.removed_at is None and self._files.index.is_usable(row):
+                if name in entries and row.removed_at is None and self._index.is_usable(row):
                     cached.setdefault(name, set()).add(version)
         for name, versions in cached.items():
             if path == "versions" and len(versions) > 1:

@@ -19,6 +19,8 @@ from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
@@ -56,6 +58,8 @@ class ReleaseStatuses:
     def __init__(
         self,
         upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         poller: ListPoller,
         names: PrivateNames,
@@ -63,15 +67,16 @@ class ReleaseStatuses:
         detection: HubDetection,
         relay: HeaderRelay,
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._relay = relay
         self._upstream = upstream
         self._detection = detection
         self._files = files
-        self._cache = files.cache
         self._poller = poller
         self._names = names
         self._rules = rules
-        self._companions = Companions(files, names)
+        self._companions = Companions(index, cache, files, names)
         self._probed: tuple[datetime, bool] | None = None
         self._lists_failed_at: datetime | None = None
         self._update_failed_at: datetime | None = None
@@ -142,10 +147,7 @@ class ReleaseStatuses:
         """Return a package's facts, and fetch only a missing entry. It counts as no use."""
         await self._names.require_requestable(name)
         path = f"packages/{name}"
-        row = (
-            self._files.index.get(path)
-            or (await self._cache.look_up(path, self._files.package)).row
-        )
+        row = self._index.get(path) or (await self._cache.look_up(path, self._files.package)).row
         return await self._files.facts.read(name, row)
 
     async def cached_package(self, name: str) -> KnownPackage:
@@ -153,7 +155,7 @@ class ReleaseStatuses:
         if not PACKAGE_NAME.fullmatch(name):
             return KnownPackage(name)
         with suppress(HubError):
-            known = await self._files.facts.read(name, self._files.index.get(f"packages/{name}"))
+            known = await self._files.facts.read(name, self._index.get(f"packages/{name}"))
             self._files.removals.unmark_restored(known)
             return known
         return await self._files.facts.read(name, None)
@@ -194,7 +196,7 @@ class ReleaseStatuses:
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
         disputed = self._files.removals.disputed_state(name, version)
-        if stale and self._detection.is_hub and not self._files.index.get("versions"):
+        if stale and self._detection.is_hub and not self._index.get("versions"):
             disputed = State.UNDETERMINED  # only the lists distinguish a block from an outage
         if found.state is State.PRESENT and disputed is not None:
             return ReleaseStatus(disputed, found.known)
@@ -202,7 +204,7 @@ class ReleaseStatuses:
             # Another member may have fetched the entry and recorded a removal just now.
             with suppress(ClusterError, TimeoutError):
                 async with asyncio.timeout(BARRIER_WAIT_S):
-                    await self._files.index.store.barrier()
+                    await self._index.store.barrier()
             found = self._status(found.known, version)
             if found.state is State.UNDETERMINED:
                 return ReleaseStatus(State.ABSENT, found.known, absent_at)
@@ -273,11 +275,11 @@ class ReleaseStatuses:
             if self._upstream.name == PUBLIC:
                 is_listless = await self._needs_no_lists()
             else:  # a vendor refuses its missing lists with any status
-                is_listless = self._files.index.get("versions") is None
+                is_listless = self._index.get("versions") is None
         except HubError:
             pass
         copy, known = await self.package(name)
-        if known.is_only_listed(version) and (row := self._files.index.get("versions")):
+        if known.is_only_listed(version) and (row := self._index.get("versions")):
             # The release may have been published since the entry was validated.
             copy, known = await self.package(name, newer_than=row.fetched_at)
         # A list without the package proves nothing: a hub before 0.7.0 marks no partial list.
@@ -325,10 +327,10 @@ class ReleaseStatuses:
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream lacks a list, as opposed to denying access to it."""
-        if self._files.trust.has_hexpm_key or self._files.index.get("versions"):
+        if self._files.trust.has_hexpm_key or self._index.get("versions"):
             return False
         if self._probed is None or self._probed[0] <= self._cache.now():
-            missing, path = False, "versions" if self._files.index.get("names") else "names"
+            missing, path = False, "versions" if self._index.get("names") else "names"
             try:
                 # The cache of 404 responses does not retain the status.
                 await self._upstream.fetch(
@@ -345,7 +347,7 @@ class ReleaseStatuses:
         at = self._lists_failed_at
         if at is None or self._cache.now() - at > ERROR_SHOWN:
             return None
-        row = self._files.index.get("names")
+        row = self._index.get("names")
         if row is not None and self._cache.freshness.checked_at(row) > at:
             return None
         return "the upstream refused a package and its name list; check web filters and credentials"

@@ -15,6 +15,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -35,7 +36,10 @@ class SearchResult:
 
 
 class UpstreamSearch:
-    def __init__(self, upstream: Upstream, files: SignedFiles, names: PrivateNames) -> None:
+    def __init__(
+        self, upstream: Upstream, cache: FileCache, files: SignedFiles, names: PrivateNames
+    ) -> None:
+        self._cache = cache
         self._upstream = upstream
         self._files = files
         self._names = names
@@ -65,7 +69,7 @@ class UpstreamSearch:
 
     async def _page(self, query: str) -> list[dict[str, object]]:
         known = self._cached.get(query)
-        if known is None or known[0] <= self._files.cache.now():
+        if known is None or known[0] <= self._cache.now():
             async with asyncio.timeout(self._upstream.settings.wait_s):
                 found = await self._upstream.fetch(
                     "api",
@@ -75,7 +79,7 @@ class UpstreamSearch:
                     accept="application/json",
                 )
             named = [each for each in found or () if isinstance(each.get("name"), str)]
-            known = self._cached[query] = (self._files.cache.now() + FRESH, named)
+            known = self._cached[query] = (self._cache.now() + FRESH, named)
         return known[1]
 
     async def _decode(self, fetched: Fetched) -> list[dict[str, object]]:

@@ -11,6 +11,8 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
@@ -51,21 +53,23 @@ class TarballDownloads:
     def __init__(
         self,
         upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         names: PrivateNames,
         releases: ReleaseStatuses,
         verdicts: UpstreamVerdicts,
         detection: HubDetection,
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._upstream = upstream
         self._detection = detection
         self._files = files
-        self._index = files.index
-        self._cache = files.cache
         self._names = names
         self._releases = releases
         self._verdicts = verdicts
-        self._is_public = files.index.upstream == PUBLIC
+        self._is_public = self._index.upstream == PUBLIC
         self._policy = files.tarball
         self._deferred_policy = replace(files.tarball, prepare=self.require_listed)
 

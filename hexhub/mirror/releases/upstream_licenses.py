@@ -18,6 +18,8 @@ from hexhub.formats.licenses.license_terms import LENGTH_MAX
 from hexhub.formats.packages import tarball
 from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile, ReleaseLicenses
@@ -37,7 +39,11 @@ class _Document(msgspec.Struct):
 
 
 class UpstreamLicenses:
-    def __init__(self, files: VerifiedFiles, names: PrivateNames) -> None:
+    def __init__(
+        self, index: CacheIndex, cache: FileCache, files: VerifiedFiles, names: PrivateNames
+    ) -> None:
+        self._index = index
+        self._cache = cache
         self._files = files
         self._names = names
         self._parsed: LRUCache[bytes, Licenses] = LRUCache(REMEMBERED_MAX)
@@ -54,10 +60,10 @@ class UpstreamLicenses:
         """
         found = release.licenses
         if found is None:
-            cache, path = self._files.cache, f"tarballs/{name}-{release.version}.tar"
+            cache, path = self._cache, f"tarballs/{name}-{release.version}.tar"
             policy = self._files.tarball if patient else replace(self._files.tarball, slow_wait_s=0)
             # A use would retain a tarball that was read ahead, without a check for its removal.
-            find = cache.look_up if self._files.index.get(path) else cache.get
+            find = cache.look_up if self._index.get(path) else cache.get
             with suppress(NotFound, BadUpstreamResponse):
                 copy, found = await cache.read(
                     lambda: find(path, policy), lambda copy: self.read(copy.row)
@@ -69,7 +75,7 @@ class UpstreamLicenses:
 
     async def cached(self, name: str, releases: list[wire.RegistryRelease]) -> dict[str, Licenses]:
         """Return the licenses of those releases whose tarballs are cached and readable."""
-        rows, found = self._files.index.tarballs(name), dict[str, Licenses]()
+        rows, found = self._index.tarballs(name), dict[str, Licenses]()
         with suppress(HubError):  # one failure of the storage predicts the others
             for release in releases:
                 row = rows.get(release.version)
@@ -86,7 +92,7 @@ class UpstreamLicenses:
             return
         if len(declared) > LENGTH_MAX or sum(map(len, declared)) > LENGTH_MAX:
             declared = (" ".join(declared)[: LENGTH_MAX + 1].ljust(LENGTH_MAX + 1),)  # same verdict
-        store, now = self._files.facts.store, self._files.cache.now()
+        store, now = self._files.facts.store, self._cache.now()
         licenses = ReleaseLicenses(checksum=row.checksum, declared=declared, read_at=now)
         store.put([msgspec.structs.replace(store.blank(name, release.version), licenses=licenses)])
 
@@ -95,7 +101,7 @@ class UpstreamLicenses:
         path = f"packages/{name}"
         try:
             await self._names.require_requestable(name)
-            copy = await self._files.cache.get(f"api/{path}", self._files.document)
+            copy = await self._cache.get(f"api/{path}", self._files.document)
         except NotFound:
             return None
         return await self.read(copy.row)

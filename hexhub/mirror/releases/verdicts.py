@@ -23,6 +23,8 @@ from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -67,12 +69,16 @@ class UpstreamVerdicts:
     def __init__(
         self,
         upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         licenses: UpstreamLicenses,
         active_rules: ActiveRules,
         detection: HubDetection,
         poller: ListPoller,
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._poller = poller
         self._upstream = upstream
         self._detection = detection
@@ -114,7 +120,7 @@ class UpstreamVerdicts:
 
     def with_advisories(self, package: wire.RegistryPackage) -> wire.RegistryPackage:
         """Add the imported advisories to an entry. Thread-safe."""
-        with self._files.index.store.view() as view:
+        with self._index.store.view() as view:
             package = replace(package, repository=self._upstream.name)
             return advisories.with_local_advisories(view, package)
 
@@ -216,9 +222,9 @@ class UpstreamVerdicts:
         ):
             return
         as_of, fresh = known.as_of, files.package.fresh
-        is_fresh = as_of and fresh and files.cache.now() - as_of < fresh
+        is_fresh = as_of and fresh and self._cache.now() - as_of < fresh
         if is_fresh or await self._poller.confirmation(f"packages/{name}"):
-            files.index.record_request(f"tarballs/{name}-{version}.tar")
+            self._index.record_request(f"tarballs/{name}-{version}.tar")
 
     async def had_cooldown(self, package: wire.RegistryPackage, at: datetime) -> bool:
         """Whether any release was too young for the current cooldown rules at an earlier time."""

@@ -18,6 +18,8 @@ from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats.network import time_budgets
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
@@ -38,32 +40,50 @@ BUILD_WAIT_S = time_budgets.BUILDS.wait_s
 HOUR = timedelta(hours=1)
 
 
-async def get(files: VerifiedFiles, file: str) -> CacheResult:
-    """Return a file under `builds/`. Raises NotFound for an unlisted build."""
-    path = f"builds/{file}"
-    if _name(file) == LIST:
-        return await files.cache.get(path, LISTS)
-    try:
-        wanted = await _listed_checksum(files, file)
-    except NotFound:  # the build may be newer than the cached list
-        wanted = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
-    row = files.index.get(path)
-    if row is not None and wanted not in (None, row.checksum):
-        files.cache.evict(path)
-    try:
-        return await files.cache.get(path, _build_policy(wanted))
-    except BadUpstreamResponse:
-        # The build may have been replaced since its list was cached.
-        current = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
-        if current == wanted:
-            raise
-    files.cache.failures.clear_error(path)
-    return await files.cache.get(path, _build_policy(current))
+class Builds:
+    def __init__(self, index: CacheIndex, cache: FileCache, files: VerifiedFiles) -> None:
+        self._index = index
+        self._cache = cache
+        self._files = files
 
+    async def get(self, file: str) -> CacheResult:
+        """Return a file under `builds/`. Raises NotFound for an unlisted build."""
+        path = f"builds/{file}"
+        if _name(file) == LIST:
+            return await self._cache.get(path, LISTS)
+        try:
+            wanted = await self._listed_checksum(file)
+        except NotFound:  # the build may be newer than the cached list
+            wanted = await self._listed_checksum(file, self._cache.now() - REFETCH_INTERVAL)
+        row = self._index.get(path)
+        if row is not None and wanted not in (None, row.checksum):
+            self._cache.evict(path)
+        try:
+            return await self._cache.get(path, _build_policy(wanted))
+        except BadUpstreamResponse:
+            # The build may have been replaced since its list was cached.
+            current = await self._listed_checksum(file, self._cache.now() - REFETCH_INTERVAL)
+            if current == wanted:
+                raise
+        self._cache.failures.clear_error(path)
+        return await self._cache.get(path, _build_policy(current))
 
-async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
-    """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
-    return LISTS if _name(file) == LIST else _build_policy(await _listed_checksum(files, file))
+    async def cache_policy(self, file: str) -> CachePolicy:
+        """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
+        return LISTS if _name(file) == LIST else _build_policy(await self._listed_checksum(file))
+
+    async def _listed_checksum(self, file: str, newer_than: datetime | None = None) -> bytes | None:
+        """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
+        folder, _, name = file.rpartition("/")
+        listed = await self._cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
+        body = await self._files.read(listed.row)
+        sums = await self._files.on_thread(lambda: _parse_checksums(body))
+        found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
+        if found is None:
+            raise NotFound
+        if found and not _SUM.fullmatch(found):
+            raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
+        return bytes.fromhex(found) or None
 
 
 def is_list(file: str) -> bool:
@@ -96,22 +116,6 @@ def _build_policy(wanted: bytes | None) -> CachePolicy:
         wait_s=BUILD_WAIT_S,
         is_archive=True,
     )
-
-
-async def _listed_checksum(
-    files: VerifiedFiles, file: str, newer_than: datetime | None = None
-) -> bytes | None:
-    """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
-    folder, _, name = file.rpartition("/")
-    listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
-    body = await files.read(listed.row)
-    sums = await files.on_thread(lambda: _parse_checksums(body))
-    found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
-    if found is None:
-        raise NotFound
-    if found and not _SUM.fullmatch(found):
-        raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
-    return bytes.fromhex(found) or None
 
 
 async def _verify_archive(path: str, fetched: Fetched, old: CachedFile | None) -> None:

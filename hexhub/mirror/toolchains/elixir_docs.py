@@ -12,6 +12,8 @@ from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.formats.packages.version import sort_key
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.toolchains import builds
@@ -24,22 +26,27 @@ _STABLE_BUILD = re.compile(rf"^v({_NUMBER}\.{_NUMBER}\.{_NUMBER})(?:-otp-|\s)", 
 _versions_by_checksum: LRUCache[bytes, tuple[str, ...]] = LRUCache(4)
 
 
-async def fetch_list(files: VerifiedFiles) -> CacheResult:
-    """Cache the list of Elixir builds. Raises NotFound and the cache's errors."""
-    return await files.cache.get(LIST_PATH, builds.LISTS)
+class ElixirDocs:
+    def __init__(self, index: CacheIndex, cache: FileCache, files: VerifiedFiles) -> None:
+        self._index = index
+        self._cache = cache
+        self._files = files
 
+    async def fetch_list(self) -> CacheResult:
+        """Cache the list of Elixir builds. Raises NotFound and the cache's errors."""
+        return await self._cache.get(LIST_PATH, builds.LISTS)
 
-async def listed_versions(files: VerifiedFiles) -> tuple[str, ...]:
-    """Return the stable versions in the cached list, newest first, without a request."""
-    if (row := files.index.get(LIST_PATH)) is None:
-        return ()
-    if row.checksum not in _versions_by_checksum:
-        try:
-            body = await files.read(row)
-        except HubError:
+    async def listed_versions(self) -> tuple[str, ...]:
+        """Return the stable versions in the cached list, newest first, without a request."""
+        if (row := self._index.get(LIST_PATH)) is None:
             return ()
-        _versions_by_checksum[row.checksum] = await files.on_thread(lambda: _parse(body))
-    return _versions_by_checksum[row.checksum]
+        if row.checksum not in _versions_by_checksum:
+            try:
+                body = await self._files.read(row)
+            except HubError:
+                return ()
+            _versions_by_checksum[row.checksum] = await self._files.on_thread(lambda: _parse(body))
+        return _versions_by_checksum[row.checksum]
 
 
 def _parse(body: bytes) -> tuple[str, ...]:

@@ -16,6 +16,8 @@ from datetime import datetime, timedelta
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
@@ -38,71 +40,136 @@ _known_digests: LRUCache[bytes, str] = LRUCache(1000)
 """SHA-512 by SHA-256, which is the same for every mirror."""
 
 
-async def get(files: VerifiedFiles, file: str) -> CacheResult:
-    """Return a file under `installs/`. Raises NotFound for an unlisted build."""
-    if is_list(file):
-        return await _list(files, file.removesuffix(".signed"), file)
-    path, (policy, wanted) = f"installs/{file}", await _build_policy(files, file)
-    # The upstream rebuilds installers under the same name.
-    row = files.index.get(path)
-    if row is not None:
-        with suppress(Unavailable):  # the cache replaces a lost object
-            if await _digest(files, row) not in wanted and files.index.get(path) == row:
-                files.cache.evict(path)
-    try:
-        return await files.cache.get(path, policy)
-    except BadUpstreamResponse:
-        policy, current = await _build_policy(files, file, files.cache.now() - REFETCH_INTERVAL)
-        if current == wanted:
+class Installers:
+    def __init__(self, index: CacheIndex, cache: FileCache, files: VerifiedFiles) -> None:
+        self._index = index
+        self._cache = cache
+        self._files = files
+
+    async def get(self, file: str) -> CacheResult:
+        """Return a file under `installs/`. Raises NotFound for an unlisted build."""
+        if is_list(file):
+            return await self._list(file.removesuffix(".signed"), file)
+        path, (policy, wanted) = f"installs/{file}", await self._build_policy(file)
+        # The upstream rebuilds installers under the same name.
+        row = self._index.get(path)
+        if row is not None:
+            with suppress(Unavailable):  # the cache replaces a lost object
+                if await self._digest(row) not in wanted and self._index.get(path) == row:
+                    self._cache.evict(path)
+        try:
+            return await self._cache.get(path, policy)
+        except BadUpstreamResponse:
+            policy, current = await self._build_policy(file, self._cache.now() - REFETCH_INTERVAL)
+            if current == wanted:
+                raise
+        self._cache.failures.clear_error(path)
+        return await self._cache.get(path, policy)
+
+    async def _digest(self, row: CachedFile) -> str:
+        """Return the SHA-512 of a cached build. Raises Unavailable."""
+        digest = _known_digests.get(row.checksum)
+        if digest is None:
+            body = await self._files.read(row)
+            digest = await self._files.on_thread(lambda: hashlib.sha512(body).hexdigest())
+            _known_digests[row.checksum] = digest
+        return digest
+
+    async def cache_policy(self, file: str) -> CachePolicy:
+        """Return the cache policy of a file under `installs/`. Raises NotFound."""
+        if is_list(file):
+            rows, signature = _list_policies(file.removesuffix(".signed"))
+            return signature if file.endswith(".signed") else rows
+        return (await self._build_policy(file))[0]
+
+    async def _build_policy(
+        self, file: str, newer_than: datetime | None = None
+    ) -> tuple[CachePolicy, set[str]]:
+        """Return the cache policy of a build and its listed SHA-512 checksums. Raises NotFound."""
+        match = BUILD.fullmatch(file)
+        if match is None:
+            raise NotFound
+        wanted = await self._digests(match, newer_than)
+        if not wanted:
+            raise NotFound
+
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+            body = await self._files.on_thread(fetched.read)
+            if hashlib.sha512(body).hexdigest() not in wanted:
+                raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
+
+        site: Site = "builds" if match["otp"] else "repo"
+        policy = CachePolicy(
+            site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, is_archive=True
+        )
+        return policy, wanted
+
+    async def _list(
+        self, name: str, wanted: str, newer_than: datetime | None = None
+    ) -> CacheResult:
+        rows, signature = _list_policies(name)
+        listed = await self._cache.get(f"installs/{name}", rows, newer_than=newer_than)
+        if wanted == name and listed.row.size == 0:
+            return listed  # an empty list has no signature
+        # The signature must be at least as new as the list, or Mix would reject the pair.
+        try:
+            signed = await self._cache.get(
+                f"installs/{name}.signed",
+                signature,
+                newer_than=listed.row.fetched_at - timedelta(microseconds=1),
+            )
+        except (NotFound, Unavailable):
+            if wanted in NEW_LISTS:
+                return listed  # A client that needs the signature fails when it requests that file.
             raise
-    files.cache.failures.clear_error(path)
-    return await files.cache.get(path, policy)
+        return listed if wanted == name else signed
+
+    async def _digests(self, build: re.Match[str], newer_than: datetime | None) -> set[str]:
+        """Return the SHA-512 checksums listed for a build."""
+        return {
+            row[1].lower()
+            for row in await self._listed(build, newer_than)
+            if row[0] == build["version"]
+            and row[2] == build["elixir"]
+            and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
+        }
+
+    async def _listed(
+        self, build: re.Match[str], newer_than: datetime | None = None
+    ) -> list[list[str]]:
+        if build["otp"]:
+            name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
+        else:
+            name = f"{build['program']}-1.x.csv"
+        listed = await self._list(name, name, newer_than)
+        return _rows(await self._files.read(listed.row))
+
+    async def successors(self, file: str) -> list[str]:
+        """Return the builds that Mix may now select on a machine that installed `file`.
+
+        Mix takes the last row that its Elixir and OTP satisfy, and those may be newer than the build's.
+        """
+        if (build := BUILD.fullmatch(file)) is None:
+            return []
+        rows, found = await self._listed(build), []
+        for version, _, elixir, *more in reversed(rows):
+            if version == build["version"]:
+                break
+            otp = more[0] if more and build["otp"] else ""
+            suffix = (f"-otp-{otp}" if otp else "") + (build["ending"] or "")
+            fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
+                build["otp"] or ""
+            )
+            if fits or version == rows[-1][0]:
+                found.append(f"{elixir}/{build['program']}-{version}{suffix}")
+            if fits:
+                break
+        return found[-SUCCESSORS_MAX:]
 
 
 def is_list(file: str) -> bool:
     """Whether a file under `installs/` is a list of builds or its signature."""
     return file.removesuffix(".signed") in (*OLD_LISTS, *NEW_LISTS)
-
-
-async def _digest(files: VerifiedFiles, row: CachedFile) -> str:
-    """Return the SHA-512 of a cached build. Raises Unavailable."""
-    digest = _known_digests.get(row.checksum)
-    if digest is None:
-        body = await files.read(row)
-        digest = await files.on_thread(lambda: hashlib.sha512(body).hexdigest())
-        _known_digests[row.checksum] = digest
-    return digest
-
-
-async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
-    """Return the cache policy of a file under `installs/`. Raises NotFound."""
-    if is_list(file):
-        rows, signature = _list_policies(file.removesuffix(".signed"))
-        return signature if file.endswith(".signed") else rows
-    return (await _build_policy(files, file))[0]
-
-
-async def _build_policy(
-    files: VerifiedFiles, file: str, newer_than: datetime | None = None
-) -> tuple[CachePolicy, set[str]]:
-    """Return the cache policy of a build and its listed SHA-512 checksums. Raises NotFound."""
-    match = BUILD.fullmatch(file)
-    if match is None:
-        raise NotFound
-    wanted = await _digests(files, match, newer_than)
-    if not wanted:
-        raise NotFound
-
-    async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        body = await files.on_thread(fetched.read)
-        if hashlib.sha512(body).hexdigest() not in wanted:
-            raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
-
-    site: Site = "builds" if match["otp"] else "repo"
-    policy = CachePolicy(
-        site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, is_archive=True
-    )
-    return policy, wanted
 
 
 def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:
@@ -112,27 +179,6 @@ def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:
         CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR),
         CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_signature, fresh=HOUR),
     )
-
-
-async def _list(
-    files: VerifiedFiles, name: str, wanted: str, newer_than: datetime | None = None
-) -> CacheResult:
-    rows, signature = _list_policies(name)
-    listed = await files.cache.get(f"installs/{name}", rows, newer_than=newer_than)
-    if wanted == name and listed.row.size == 0:
-        return listed  # an empty list has no signature
-    # The signature must be at least as new as the list, or Mix would reject the pair.
-    try:
-        signed = await files.cache.get(
-            f"installs/{name}.signed",
-            signature,
-            newer_than=listed.row.fetched_at - timedelta(microseconds=1),
-        )
-    except (NotFound, Unavailable):
-        if wanted in NEW_LISTS:
-            return listed  # A client that needs the signature fails when it requests that file.
-        raise
-    return listed if wanted == name else signed
 
 
 async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
@@ -151,53 +197,6 @@ async def _verify_signature(path: str, fetched: Fetched, old: CachedFile | None)
         raise BadUpstreamResponse(f"{path}: not a signature") from None
     if not text.strip():
         raise BadUpstreamResponse(f"{path}: empty")
-
-
-async def _digests(
-    files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None
-) -> set[str]:
-    """Return the SHA-512 checksums listed for a build."""
-    return {
-        row[1].lower()
-        for row in await _listed(files, build, newer_than)
-        if row[0] == build["version"]
-        and row[2] == build["elixir"]
-        and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
-    }
-
-
-async def _listed(
-    files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None = None
-) -> list[list[str]]:
-    if build["otp"]:
-        name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
-    else:
-        name = f"{build['program']}-1.x.csv"
-    listed = await _list(files, name, name, newer_than)
-    return _rows(await files.read(listed.row))
-
-
-async def successors(files: VerifiedFiles, file: str) -> list[str]:
-    """Return the builds that Mix may now select on a machine that installed `file`.
-
-    Mix takes the last row that its Elixir and OTP satisfy, and those may be newer than the build's.
-    """
-    if (build := BUILD.fullmatch(file)) is None:
-        return []
-    rows, found = await _listed(files, build), []
-    for version, _, elixir, *more in reversed(rows):
-        if version == build["version"]:
-            break
-        otp = more[0] if more and build["otp"] else ""
-        suffix = (f"-otp-{otp}" if otp else "") + (build["ending"] or "")
-        fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
-            build["otp"] or ""
-        )
-        if fits or version == rows[-1][0]:
-            found.append(f"{elixir}/{build['program']}-{version}{suffix}")
-        if fits:
-            break
-    return found[-SUCCESSORS_MAX:]
 
 
 def _numbers(version: str) -> list[int]:

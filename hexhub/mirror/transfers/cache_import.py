@@ -19,6 +19,8 @@ from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, Verified
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry import legacy_flags
@@ -38,13 +40,15 @@ REMOVED = "the upstream removed it"
 class CacheImport:
     def __init__(
         self,
+        index: CacheIndex,
+        cache: FileCache,
         files: VerifiedFiles,
         releases: ReleaseStatuses,
         cache_policy: Callable[[str], Awaitable[CachePolicy]],
     ) -> None:
+        self._index = index
+        self._cache = cache
         self._files = files
-        self._index = files.index
-        self._cache = files.cache
         self._removals = files.removals
         self._releases = releases
         self._cache_policy = cache_policy

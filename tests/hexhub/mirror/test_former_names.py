@@ -84,7 +84,7 @@ async def test_deleting_an_allowed_fork_serves_the_upstream_package(pair, how, w
     await host(pair, "hexpm", "pine")
     await delete(pair, how, "hexpm", "pine")
     mirror = pair.hub.hub.mirror
-    await PrivateNames(mirror.upstream, mirror.verified).backfill()
+    await PrivateNames(mirror.upstream, mirror.index, mirror.cache, mirror.verified).backfill()
     assert (await is_served(pair, "pine"), conflicts(pair)) == (True, [])
 
 
@@ -135,7 +135,9 @@ async def test_upgrade_withholds_deleted_names_except_those_already_served(pair)
     assert await is_served(pair, "served")  # as under 0.3.0
     await hub.mirror.index.wait_until_stored("packages/served")
     await hub.mirror.index.flush()
-    await PrivateNames(hub.mirror.upstream, hub.mirror.verified).backfill()
+    await PrivateNames(
+        hub.mirror.upstream, hub.mirror.index, hub.mirror.cache, hub.mirror.verified
+    ).backfill()
     assert [name for name in deleted if await is_served(pair, name)] == ["served"]
     with hub.store.view() as view:
         assert {row.name for row in view.scan(FormerName)} == set(deleted)

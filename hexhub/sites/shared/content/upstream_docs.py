@@ -90,7 +90,7 @@ async def documented_releases(
         with suppress(HubError, TimeoutError, msgspec.DecodeError):
             async with asyncio.timeout(MENU_WAIT_S):
                 if is_elixir(name):
-                    await elixir_docs.fetch_list(mirror.verified)
+                    await mirror.elixir_docs.fetch_list()
                 else:
                     undocumented = await _fetch_undocumented(mirror, name)
     cached = mirror.cached.docs_versions(name)
@@ -116,7 +116,7 @@ async def _fetch_releases(mirror: Mirror, place: DocsTarget) -> Sequence[wire.Re
     cached = set().union(*map(mirror.cached.docs_versions, elixir_docs.APPLICATIONS))
     try:
         async with asyncio.timeout(MENU_WAIT_S if cached else None):
-            await elixir_docs.fetch_list(mirror.verified)
+            await mirror.elixir_docs.fetch_list()
     except (HubError, TimeoutError):
         if not cached:
             raise
@@ -130,7 +130,7 @@ async def _cached_releases(mirror: Mirror, name: str) -> Iterable[wire.RegistryR
 
 
 async def _elixir_releases(mirror: Mirror, name: str, *more: str) -> list[wire.RegistryRelease]:
-    listed = await elixir_docs.listed_versions(mirror.verified)
+    listed = await mirror.elixir_docs.listed_versions()
     versions = {*listed, *mirror.cached.docs_versions(name), *more}
     return [wire.RegistryRelease(version, bytes(32)) for version in versions]
 
