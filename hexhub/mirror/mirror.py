@@ -27,6 +27,7 @@ from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository.resource_path import docs_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
@@ -248,7 +249,7 @@ class Mirror:
             await self._tarballs.package_with(name, version)
             if (await self.releases.cached(name, version)).state is State.REMOVED:
                 raise NotFound
-        return await self.cache.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
+        return await self.cache.get(docs_path(name, version), self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
         """Return an upstream API response about a package. `path` is relative to the API URL."""

@@ -18,6 +18,7 @@ from cluster import Change
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.mirror import Mirror
@@ -62,7 +63,7 @@ class OpenUpstream:
         """Whether the upstream is known to have a package, without a request."""
         if not upstreams.PACKAGE_NAME.fullmatch(name):
             return False
-        if name in self.row.packages or self.mirror.index.get_any(f"packages/{name}") is not None:
+        if name in self.row.packages or self.mirror.index.get_any(entry_path(name)) is not None:
             return True
         names = self.mirror.index.get("names")
         with suppress(HubError):

@@ -47,9 +47,24 @@ class Resource:
             case "packages" | "policies":
                 return f"{self.kind}/{self.name}"
             case "tarballs":
-                return f"tarballs/{self.name}-{self.version}.tar"
+                return tarball_path(self.name, self.version)
             case "docs":
-                return f"docs/{self.name}-{self.version}.tar.gz"
+                return docs_path(self.name, self.version)
+
+
+def entry_path(name: str) -> str:
+    """Return the path of a package's registry entry. Like the next two, it validates nothing."""
+    return f"packages/{name}"
+
+
+def tarball_path(name: str, version: str) -> str:
+    """Return the path of a release's tarball."""
+    return f"tarballs/{name}-{version}.tar"
+
+
+def docs_path(name: str, version: str) -> str:
+    """Return the path of a release's documentation archive."""
+    return f"docs/{name}-{version}.tar.gz"
 
 
 def parse(path: str) -> Resource | None:

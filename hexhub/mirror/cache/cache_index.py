@@ -30,6 +30,7 @@ from hexhub.derived import table_scans
 from hexhub.derived.applied_memo import AppliedMemo
 from hexhub.domain.operations import cached_files
 from hexhub.domain.operations.cached_files import RowChange
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse
 
 if TYPE_CHECKING:
@@ -281,7 +282,7 @@ class CacheIndex:
     def record_request(self, path: str) -> None:
         """Turn a file that was read ahead, and its package's entry, into ordinary cached files."""
         folder, _, file = path.partition("/")
-        entry = [f"packages/{file.partition('-')[0]}"] if folder == "tarballs" else []
+        entry = [entry_path(file.partition("-")[0])] if folder == "tarballs" else []
         for row in filter(None, map(self.get, (path, *entry))):
             if self.is_unrequested(row):
                 self._put_use(row.path, self._clock.now())

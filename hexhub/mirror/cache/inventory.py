@@ -11,6 +11,7 @@ from datetime import datetime
 from itertools import filterfalse
 
 from cluster import View
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.schema import CachedFile
 
@@ -32,11 +33,11 @@ class Inventory:
 
     def entry(self, name: str) -> CachedFile | None:
         """Return a package's registry entry."""
-        return self._index.get(f"packages/{name}")
+        return self._index.get(entry_path(name))
 
     def tarball(self, name: str, version: str) -> CachedFile | None:
         """Return a release's tarball."""
-        return self._index.get(f"tarballs/{name}-{version}.tar")
+        return self._index.get(tarball_path(name, version))
 
     def tarballs(self, name: str) -> dict[str, CachedFile]:
         """Return a package's tarballs by version."""

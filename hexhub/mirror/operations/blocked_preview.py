@@ -18,6 +18,7 @@ from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, ListE
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import CannotStart, HubError, NotFound
 from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import stored_records
 from hexhub.mirror.releases.upstream_licenses import licenses_in_tarball
@@ -120,13 +121,13 @@ class _StoredCache:
         """Raises HubError or OSError if evidence is missing, which a running node could fetch."""
         name, version, rules, facts = cached.package, cached.version, self._rules, None
         if rules.applicable(name, version).automatic:
-            if version in self._row(f"packages/{name}").contradicted:
+            if version in self._row(entry_path(name)).contradicted:
                 raise NotFound  # the verdict depends on whether the upstream is a hub
             known = await self._package(name)
             if (release := known.releases.get(version)) is not None:
                 licenses = release.licenses
                 if licenses is None and rules.needs_licenses(name, version):
-                    tarball = self._row(f"tarballs/{name}-{version}.tar")
+                    tarball = self._row(tarball_path(name, version))
                     if (
                         licenses := licenses_in_tarball(await self._read(tarball.checksum))
                     ) is None:
@@ -138,7 +139,7 @@ class _StoredCache:
 
     async def _package(self, name: str) -> KnownPackage:
         if name not in self._packages:
-            row = self._row(f"packages/{name}")
+            row = self._row(entry_path(name))
             at = row.validated_at or row.fetched_at
             package = verification.verify_package(await self._payload(row), name, self._upstream)
             entry = EntryEvidence(package, row.checksum, at, at)

@@ -13,6 +13,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.operations import version_solver
 from hexhub.mirror.releases import upstream_licenses
@@ -49,9 +50,9 @@ async def fetch_release(
 ) -> list[FileResult]:
     """Cache everything that a client requests to install a release, and optionally its docs."""
     if mirror.is_public and _is_own_release(mirror, name, version, checksum):
-        return [FileResult(f"packages/{name}", "skipped", "it is published here")]
+        return [FileResult(entry_path(name), "skipped", "it is published here")]
     results = [await _fetch_entry(mirror, name)]
-    path = f"tarballs/{name}-{version}.tar"
+    path = tarball_path(name, version)
     tarball = await _fetch(mirror, path, lambda: mirror.tarball(name, version))
     row = mirror.index.get(path) if tarball.status in ("fetched", "had") else None
     if row is not None and checksum and checksum != row.checksum.hex():
@@ -103,7 +104,7 @@ def _skip_if_failed(result: FileResult) -> FileResult:
 
 
 async def _fetch_docs(mirror: Mirror, name: str, version: str) -> FileResult:
-    return await _fetch(mirror, f"docs/{name}-{version}.tar.gz", lambda: mirror.docs(name, version))
+    return await _fetch(mirror, docs_path(name, version), lambda: mirror.docs(name, version))
 
 
 async def _fetch_licenses(mirror: Mirror, result: FileResult) -> FileResult:
@@ -143,11 +144,11 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
         try:
-            await wait_for_download(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+            await wait_for_download(mirror, entry_path(name), lambda: _entry(mirror, name))
             _, known = await mirror.releases.package(name)
         except NotFound:
             return []
-        if mirror.signature_failures.hides_changes(path := f"packages/{name}"):
+        if mirror.signature_failures.hides_changes(path := entry_path(name)):
             raise mirror.signature_failures.error(path)  # the highest version is unknown
         verdicts = await _verdicts(mirror, known)
         if verdicts.error is not None:
@@ -180,7 +181,7 @@ async def _verdicts(mirror: Mirror, known: KnownPackage) -> PackageVerdicts:
     """Evaluate a package, and outwait a slow download of the tarball that has its license."""
     verdicts = await mirror.verdicts.of_package(known)
     if verdicts.error is not None and known.entry is not None:
-        path = f"tarballs/{known.name}-{upstream_licenses.newest(known.entry).version}.tar"
+        path = tarball_path(known.name, upstream_licenses.newest(known.entry).version)
         if mirror.cache.running.is_fetching(path):
             await _until_fetched(mirror, path)
             return await mirror.verdicts.of_package(known)
@@ -207,7 +208,7 @@ async def _entry(mirror: Mirror, name: str) -> CacheResult:
 
 
 async def _fetch_entry(mirror: Mirror, name: str) -> FileResult:
-    return await _fetch(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+    return await _fetch(mirror, entry_path(name), lambda: _entry(mirror, name))
 
 
 async def _fetch(

@@ -15,6 +15,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, Invalid, Malformed, Not
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire, registry_chunks, resource_path
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.client import refusal_messages
 from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.mirror.client.upstream import AccessDenied, KeyRejected, Upstream
@@ -121,7 +122,7 @@ async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
         raise _key_failure(upstream, error) from None
     except NotFound as error:
         raise _key_failure(upstream, error, f"the URL is wrong, or {no_list}") from None
-    valid = [name for name in names if resource_path.parse(f"packages/{name}")]
+    valid = [name for name in names if resource_path.parse(entry_path(name))]
     if not valid:
         raise _Failure("packages", "the upstream lists no packages, so nothing could be tested")
     return valid
@@ -133,7 +134,7 @@ async def _verify_package(upstream: Upstream, trust: Trust, name: str) -> Outcom
         _require_name(upstream, package.repository)
         return package
 
-    package = await _fetch(upstream, f"packages/{name}", read, verification.RESOURCE_SIZE_MAX)
+    package = await _fetch(upstream, entry_path(name), read, verification.RESOURCE_SIZE_MAX)
     if not package.releases:
         raise NotFound
     # A license often ends at a date or a major version, so the attempts span the history.
@@ -166,7 +167,7 @@ async def _verify_package(upstream: Upstream, trust: Trust, name: str) -> Outcom
 async def _verify_tarball(
     upstream: Upstream, name: str, package: wire.RegistryPackage, release: wire.RegistryRelease
 ) -> None:
-    path = f"tarballs/{name}-{release.version}.tar"
+    path = tarball_path(name, release.version)
     if package.name != name or resource_path.parse(path) is None:
         raise _Failure("url", f"the upstream returned an invalid registry entry for {name}")
     checksum = await _fetch(upstream, path, lambda fetched: fetched.checksum, TARBALL_SIZE_MAX)

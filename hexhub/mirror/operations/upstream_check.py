@@ -12,6 +12,7 @@ import msgspec
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry_chunks
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
@@ -66,7 +67,7 @@ async def run_checks(mirror: Mirror) -> list[CheckResult]:
 
     trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
     if names:
-        path = f"packages/{names[0]}"
+        path = entry_path(names[0])
         trials.append(await _run_check(mirror, "Package", "repo", path, package))
         trials.append(await _run_check(mirror, "API", "api", path, _document))
     trials.append(await _run_check(mirror, "Hex builds", "builds", "installs/hex.csv", _builds))

@@ -18,6 +18,7 @@ import msgspec
 
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
@@ -25,7 +26,6 @@ from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.read_ahead.allowance import REQUEST_COST, Allowance
-from hexhub.mirror.registry.list_poller import PACKAGES
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
@@ -104,12 +104,12 @@ class Steps:
 
     def is_known(self, package: str) -> bool:
         """Whether a package's entry is cached or being fetched."""
-        path = PACKAGES + package
+        path = entry_path(package)
         return self._cache.running.is_fetching(path) or self.is_cached(path)
 
     async def run(self, step: Step) -> Result:
         """Perform a step on this node or the responsible member."""
-        path, coordinator = PACKAGES + step.package, self._coordinator
+        path, coordinator = entry_path(step.package), self._coordinator
         if self.is_cached(path) and not step.with_tarball:
             return await self._run_here(step)
         if (member := coordinator.peer_for(path)) is None:
@@ -129,7 +129,7 @@ class Steps:
         name, result = step.package, Result()
         try:
             await self._names.require_requestable(name)
-            result.is_new = await self._download(name, PACKAGES + name, self._entry_policy)
+            result.is_new = await self._download(name, entry_path(name), self._entry_policy)
             if step.with_tarball:
                 async with self._tarballs:  # first, because the rules can change during the wait
                     await self._select(step, result)
@@ -153,7 +153,7 @@ class Steps:
                 raise NotFound
 
     async def _select(self, step: Step, result: Result) -> None:
-        if (row := self._index.get(PACKAGES + step.package)) is None:
+        if (row := self._index.get(entry_path(step.package))) is None:
             raise NotFound
         result.checksum = row.checksum
         if step.requirement is None:
@@ -166,7 +166,7 @@ class Steps:
         allowed = (each for each in matching if not verdicts.blocks(each.version))
         if (release := next(islice(allowed, step.skipped, None), None)) is not None:
             result.tarball_checksum = release.outer_checksum
-            result.tarball = f"tarballs/{step.package}-{release.version}.tar"
+            result.tarball = tarball_path(step.package, release.version)
             result.dependencies = tuple(
                 # mix requests the entry of an optional dependency, even if it does not install it.
                 Step(each.package, None if each.optional else each.requirement)

@@ -8,8 +8,8 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.read_ahead.steps import Outcome, Result, Step, Steps
-from hexhub.mirror.registry.list_poller import PACKAGES
 
 STEPS_MAX = 2000
 """A Phoenix application needs about 300."""
@@ -54,7 +54,7 @@ class Walk:
         result = await self._run(step)
         if self._only_new and not (is_root or result.is_new):
             return
-        self.selected.setdefault(PACKAGES + step.package, result.checksum)
+        self.selected.setdefault(entry_path(step.package), result.checksum)
         self._dependencies[step] = result.dependencies
         if step.requirement and result.outcome is Outcome.DONE and result.tarball is None:
             self._unsatisfiable.add(replace(step, skipped=0))

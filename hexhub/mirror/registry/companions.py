@@ -13,6 +13,7 @@ from itertools import islice
 
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -52,9 +53,9 @@ class Companions:
                 with suppress(HubError):
                     self._names.require_public(other)
                     if self._has_expired(other):
-                        self._cache.revalidate_soon(f"packages/{other}", self._files.package)
+                        self._cache.revalidate_soon(entry_path(other), self._files.package)
 
     def _has_expired(self, name: str) -> bool:
-        row, fresh = self._index.get(f"packages/{name}"), self._files.package.fresh
+        row, fresh = self._index.get(entry_path(name)), self._files.package.fresh
         assert fresh is not None
         return row is not None and self._cache.freshness.age(row) >= fresh

@@ -20,6 +20,7 @@ from hexhub.clock import Clock
 from hexhub.domain.operations import stored_facts
 from hexhub.domain.operations.stored_facts import Row
 from hexhub.domain.rules.known_package import PackageRecords
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.schema import ReleaseFacts, UpstreamRemoval
 
@@ -81,7 +82,7 @@ class FactStore:
 
     def _invalidate(self, name: str) -> None:
         self._cached.pop(name, None)
-        self._index.invalidate(f"packages/{name}")
+        self._index.invalidate(entry_path(name))
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:

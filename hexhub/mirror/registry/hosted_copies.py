@@ -14,6 +14,7 @@ from datetime import timedelta
 from hexhub.domain.rules import release_facts
 from hexhub.errors import HubError, NotFound, Unreachable
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.upstream import Upstream
@@ -53,7 +54,7 @@ class HostedCopies:
         listed = await self._listed(name, needs_lists)
         if listed is None or release.version not in listed.with_advisories | listed.retired:
             return hosted
-        if self._upstream.settings.offline and not self._index.get(f"packages/{name}"):
+        if self._upstream.settings.offline and not self._index.get(entry_path(name)):
             return hosted  # no retry could complete the check
         entry = await self._entry(name)
         for original in entry.releases:
@@ -81,5 +82,5 @@ class HostedCopies:
 
     async def _entry(self, name: str) -> wire.RegistryPackage:
         files = self._files
-        copy = await self._cache.refresh(f"packages/{name}", files.package, LISTS_MAX_AGE)
+        copy = await self._cache.refresh(entry_path(name), files.package, LISTS_MAX_AGE)
         return await files.read_package(copy.row)

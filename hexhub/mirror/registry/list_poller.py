@@ -21,6 +21,7 @@ import structlog
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.signatures import list_agreement
@@ -199,7 +200,7 @@ class ListPoller:
             )
         self._polled = lists
         for name in changed:
-            self._index.invalidate(PACKAGES + name)
+            self._index.invalidate(entry_path(name))
         oldest = self._now() - CONFIRMS_FOR
         for path in [path for path, checked_at in self._confirmed.items() if checked_at <= oldest]:
             del self._confirmed[path]

@@ -22,6 +22,7 @@ from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.upstream import Upstream
@@ -123,7 +124,7 @@ class PrivateNames:
         is_hosted = not self._is_public and name.lower() in self.hosted
         if not (is_hosted or await self.is_known_elsewhere(name)):
             return
-        if name in self.declared or self._index.get_any(f"packages/{name}") is not None:
+        if name in self.declared or self._index.get_any(entry_path(name)) is not None:
             return
         if self._is_public:
             with self._store.view() as view:
@@ -199,7 +200,7 @@ class PrivateNames:
 
         Cached files of any age prove that it has, and only a current, complete list that it has not.
         """
-        if self._index.get_any(f"packages/{name}") is not None:
+        if self._index.get_any(entry_path(name)) is not None:
             return "exists"
         entries, is_current = await self._listed_names()
         if entries is not None and is_current and entries.proves_absent(name):

@@ -15,6 +15,7 @@ from cachetools import LRUCache
 from hexhub.domain.rules.known_package import ListEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure, Unreachable
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult, Verified
@@ -188,7 +189,7 @@ class SignedFiles:
 
     async def has_entry_of_other_key(self, name: str) -> bool:
         """Whether a package's cached entry was admitted with a key other than the configured one."""
-        if (row := self._index.get_any(f"packages/{name}")) is None:
+        if (row := self._index.get_any(entry_path(name))) is None:
             return False
         if row.admission is not None:
             return not row.admission.tls_only and not self.trust.accepts(row)

@@ -21,6 +21,7 @@ from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
+from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.rejections import LISTS
@@ -66,7 +67,11 @@ class UpstreamRemovals:
     def get(self, name: str, version: str) -> UpstreamRemoval | None:
         """Return the record of a removal. `KnownPackage` decides whether it still applies."""
         found = self._facts.store.get(name).removals.get(version)
-        if found is None and (row := self._index.get(_tarball(name, version))) and row.removed_at:
+        if (
+            found is None
+            and (row := self._index.get(tarball_path(name, version)))
+            and row.removed_at
+        ):
             return self.new_record(name, version, row.removed_at)  # marked before 0.4.0
         return found
 
@@ -89,7 +94,7 @@ class UpstreamRemovals:
         if dispute is not None and dispute.listed:
             return dispute.listed - dispute.served
         # The row carries the contradiction across restarts, and to the other members.
-        row = self._index.get(f"packages/{name}")
+        row = self._index.get(entry_path(name))
         if (
             row
             and row.contradicted_at
@@ -106,7 +111,7 @@ class UpstreamRemovals:
         return version in self.contradicted_versions(known.name)
 
     def _current_dispute(self, name: str) -> _Dispute | None:
-        row, dispute = self._index.get(f"packages/{name}"), self._disputes.get(name)
+        row, dispute = self._index.get(entry_path(name)), self._disputes.get(name)
         if (
             row is None
             or dispute is None
@@ -136,7 +141,7 @@ class UpstreamRemovals:
         if not isinstance(error, Unchecked) and not any(map(self._cache.is_rolled_back, LISTS)):
             return
         with suppress(HubError):
-            if (row := self._index.get(f"packages/{name}")) is not None:
+            if (row := self._index.get(entry_path(name))) is not None:
                 cached = versions_of(await self._files.read_package(row))
                 if self._detection.is_hub:  # its lists still have the releases that it blocks
                     self._note_served(name, served, cached)
@@ -146,7 +151,7 @@ class UpstreamRemovals:
                     self.record_omitted({name: cached - served - known})
 
     def _note_served(self, name: str, served: Set[str], listed: Set[str]) -> None:
-        if (row := self._index.get(f"packages/{name}")) is not None:
+        if (row := self._index.get(entry_path(name))) is not None:
             checked_at = self._cache.freshness.checked_at(row)
             self._disputes[name] = _Dispute(checked_at, served, listed)
             self._index.invalidate(row.path)  # verdicts depend on disputes
@@ -167,7 +172,7 @@ class UpstreamRemovals:
         removals = self._facts.store.get(name).removals
         # An entry has no date, so an older one can look like an unretirement or a new release.
         restores = any(
-            version in removals or _tarball(name, version) in self._index.removed
+            version in removals or tarball_path(name, version) in self._index.removed
             for version in versions_of(new) - (versions_of(old) if old else set())
         )
         if before is not None:
@@ -215,7 +220,7 @@ class UpstreamRemovals:
     def unmark_restored(self, known: KnownPackage) -> None:
         """Clear the marks of removals that have ended, which a list alone can cause."""
         for version in self._facts.store.get(known.name).removals.keys() - known.removed.keys():
-            row = self._index.get(_tarball(known.name, version))
+            row = self._index.get(tarball_path(known.name, version))
             if row and row.removed_at and known.as_of and row.removed_at <= known.as_of:
                 self.update_tarballs(known, {version: row})
 
@@ -293,16 +298,16 @@ class UpstreamRemovals:
         store.put(
             msgspec.structs.replace(store.blank(name, version), listing=listing)
             for name, versions in omitted.items()
-            if resource_path.parse(f"packages/{name}") and self._index.get(f"packages/{name}")
+            if resource_path.parse(entry_path(name)) and self._index.get(entry_path(name))
             for version in versions
         )
 
     def mark_files(self, record: UpstreamRemoval) -> bool:
         """Mark a removed release's tarball and evict its docs. Return whether it is retained."""
-        docs = f"docs/{record.package}-{record.version}.tar.gz"
+        docs = docs_path(record.package, record.version)
         if self._index.get(docs) is not None:
             self._cache.evict(docs)
-        row = self._index.get_any(_tarball(record.package, record.version))
+        row = self._index.get_any(tarball_path(record.package, record.version))
         if row is None:
             return False
         if record.checksum not in (None, row.checksum):
@@ -342,7 +347,7 @@ class UpstreamRemovals:
             return False
         if not versions:
             with suppress(HubError):
-                if (entry := self._index.get(f"packages/{name}")) is not None:
+                if (entry := self._index.get(entry_path(name))) is not None:
                     self.record_omitted({name: versions_of(await self._files.read_package(entry))})
             if isinstance(error, AccessDenied) and self._index.upstream != PUBLIC:
                 return False  # a lapsed license looks like this; the gate still does not pass
@@ -352,7 +357,7 @@ class UpstreamRemovals:
 
     async def evict_package(self, name: str, at: datetime) -> None:
         """Record that all cached releases of a package were removed, and evict its entry."""
-        row = self._index.get(f"packages/{name}")
+        row = self._index.get(entry_path(name))
         if row is None:
             return
         try:
@@ -396,7 +401,3 @@ def _versions(listed: ListedPackage | None) -> Set[str]:
 def versions_of(package: wire.RegistryPackage) -> set[str]:
     """Return the versions in a registry entry."""
     return {release.version for release in package.releases}
-
-
-def _tarball(name: str, version: str) -> str:
-    return f"tarballs/{name}-{version}.tar"

@@ -18,6 +18,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure
 from hexhub.formats.packages.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
@@ -108,7 +109,7 @@ class VerifiedFiles(SignedFiles):
                 is_current = self._cache.freshness.age(row) < ABSENCE_PROOF_AGE
                 return False if is_current and names.proves_absent(file) else None
             name, _, version = file.removesuffix(".tar").partition("-")
-            if folder == "tarballs" and (row := self._index.get(f"packages/{name}")):
+            if folder == "tarballs" and (row := self._index.get(entry_path(name))):
                 return True if checksum_of(await self.read_package(row), version) else None
         return True if path in ("names", "versions") and self._index.get(path) else None
 
@@ -196,7 +197,7 @@ class VerifiedFiles(SignedFiles):
         self, path: str, fetched: Fetched, old: CachedFile | None
     ) -> Verified:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
-        row = self._index.get(f"packages/{name}")
+        row = self._index.get(entry_path(name))
         package = await self.read_package(row) if row is not None else None
         version = rest.removesuffix(".tar")
         wanted, admission = checksum_of(package, version), row.admission if row else None

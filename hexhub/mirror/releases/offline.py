@@ -17,6 +17,7 @@ from typing import TypeAlias
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.upstream import Upstream
@@ -93,7 +94,7 @@ class OfflineRegistry:
 
     async def _read_releases(self, name: str) -> Releases:
         await asyncio.sleep(0)
-        row, cached = self._index.get(f"packages/{name}"), self._index.tarballs(name)
+        row, cached = self._index.get(entry_path(name)), self._index.tarballs(name)
         if row is None or not cached:
             return {}
         package = await self._files.read_package(row, remember=False)

@@ -19,6 +19,7 @@ from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import partial_marks, registry as wire, resource_path
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
@@ -112,7 +113,7 @@ class ReleaseStatuses:
     async def signed_file(self, name: str) -> CacheResult:
         """Return a package's file for the transparent mirror, which cannot apply facts to it."""
         await self._names.require_requestable(name)
-        path = f"packages/{name}"
+        path = entry_path(name)
 
         async def find() -> CacheResult:
             return await self._relay.get(
@@ -134,7 +135,7 @@ class ReleaseStatuses:
         )
 
     async def _find(self, name: str, newer_than: datetime | None, trust_lists: bool) -> CacheResult:
-        path = f"packages/{name}"
+        path = entry_path(name)
         return await self._cache.get(
             path,
             self._files.package,
@@ -146,7 +147,7 @@ class ReleaseStatuses:
     async def look_up_package(self, name: str) -> KnownPackage:
         """Return a package's facts, and fetch only a missing entry. It counts as no use."""
         await self._names.require_requestable(name)
-        path = f"packages/{name}"
+        path = entry_path(name)
         row = self._index.get(path) or (await self._cache.look_up(path, self._files.package)).row
         return await self._files.facts.read(name, row)
 
@@ -155,7 +156,7 @@ class ReleaseStatuses:
         if not PACKAGE_NAME.fullmatch(name):
             return KnownPackage(name)
         with suppress(HubError):
-            known = await self._files.facts.read(name, self._index.get(f"packages/{name}"))
+            known = await self._files.facts.read(name, self._index.get(entry_path(name)))
             self._files.removals.unmark_restored(known)
             return known
         return await self._files.facts.read(name, None)
@@ -214,7 +215,7 @@ class ReleaseStatuses:
         """Describe the signature failure that prevents the check of a release, if there is one."""
         failures, name = self._cache.signature_failures, status.known.name
         is_unknown = status.state is State.UNDETERMINED
-        paths = [f"packages/{name}"] if PACKAGE_NAME.fullmatch(name) else []
+        paths = [entry_path(name)] if PACKAGE_NAME.fullmatch(name) else []
         if self._upstream.name == PUBLIC or status.stale or is_unknown:
             paths += ["names", "versions"]  # a vendor's current entry is checked without them
         applies = failures.since if is_unknown else failures.prevents_check
@@ -287,7 +288,7 @@ class ReleaseStatuses:
         is_proof = is_proof and not (known.entry and partial_marks.is_partial(known.entry))
         is_missing = known.state(version) is State.UNDETERMINED
         if is_proof and is_missing and self._detection.is_hub:
-            is_proof = await self._hub_lacks_tarball(f"tarballs/{name}-{version}.tar")
+            is_proof = await self._hub_lacks_tarball(tarball_path(name, version))
         return copy, known, known.as_of if is_proof else None
 
     async def _hub_lacks_tarball(self, path: str) -> bool:

@@ -11,6 +11,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CacheResult
@@ -46,7 +47,7 @@ class ResolvedRelease:
 
     @property
     def path(self) -> str:
-        return _path(self.known.name, self.version)
+        return tarball_path(self.known.name, self.version)
 
 
 class TarballDownloads:
@@ -76,10 +77,10 @@ class TarballDownloads:
     async def resolve(self, name: str, version: str, rules: RuleSet) -> ResolvedRelease:
         """Find a release. Raises NotFound, also for a withheld name."""
         self._names.require_public(name)
-        cached = self._index.get(_path(name, version))
+        cached = self._index.get(tarball_path(name, version))
         if cached is None:
             # An uncached entry is fetched first, or the two downloads would share one deadline.
-            if self._is_public and not rules.rules and self._index.get(f"packages/{name}"):
+            if self._is_public and not rules.rules and self._index.get(entry_path(name)):
                 await self._names.require_requestable(name)
                 return ResolvedRelease(KnownPackage(name), version, is_deferred=True)
         elif cached.admission is None and await self._files.has_entry_of_other_key(name):
@@ -130,7 +131,7 @@ class TarballDownloads:
         is_resolved = known is not None
         known = known or await self._releases.cached_package(name)
         if lookup is Lookup.FOUND and not (
-            version in known.releases or self._index.get(_path(name, version))
+            version in known.releases or self._index.get(tarball_path(name, version))
         ):
             lookup = Lookup.NOT_CACHED
         found = await self._verdicts.of_release(known, version, rules=rules, download=is_resolved)
@@ -190,9 +191,5 @@ class TarballDownloads:
 
     def _may_be_locked(self, name: str, version: str) -> bool:
         """A requested tarball is served even after its removal, since lock files refer to it."""
-        cached = self._index.get(_path(name, version))
+        cached = self._index.get(tarball_path(name, version))
         return cached is not None and not self._index.is_unrequested(cached)
-
-
-def _path(name: str, version: str) -> str:
-    return f"tarballs/{name}-{version}.tar"

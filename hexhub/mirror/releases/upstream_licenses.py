@@ -18,6 +18,7 @@ from hexhub.formats.licenses.license_terms import LENGTH_MAX
 from hexhub.formats.packages import tarball
 from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -60,7 +61,7 @@ class UpstreamLicenses:
         """
         found = release.licenses
         if found is None:
-            cache, path = self._cache, f"tarballs/{name}-{release.version}.tar"
+            cache, path = self._cache, tarball_path(name, release.version)
             policy = self._files.tarball if patient else replace(self._files.tarball, slow_wait_s=0)
             # A use would retain a tarball that was read ahead, without a check for its removal.
             find = cache.look_up if self._index.get(path) else cache.get
@@ -98,7 +99,7 @@ class UpstreamLicenses:
 
     async def from_api(self, name: str) -> Licenses:
         """Return the licenses in the upstream's API. Raises the mirror's errors, except NotFound."""
-        path = f"packages/{name}"
+        path = entry_path(name)
         try:
             await self._names.require_requestable(name)
             copy = await self._cache.get(f"api/{path}", self._files.document)

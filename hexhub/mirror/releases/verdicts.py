@@ -23,6 +23,7 @@ from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.hub_detection import HubDetection
@@ -97,7 +98,7 @@ class UpstreamVerdicts:
 
         The entry's path also stands for the package's stored facts and its part of the lists.
         """
-        paths = [f"packages/{name}"] if self.rules.needs_facts else []
+        paths = [entry_path(name)] if self.rules.needs_facts else []
         return (
             [*paths, f"tarballs/{name}"] if of_package and self.rules.asks_for_licenses else paths
         )
@@ -223,8 +224,8 @@ class UpstreamVerdicts:
             return
         as_of, fresh = known.as_of, files.package.fresh
         is_fresh = as_of and fresh and self._cache.now() - as_of < fresh
-        if is_fresh or await self._poller.confirmation(f"packages/{name}"):
-            self._index.record_request(f"tarballs/{name}-{version}.tar")
+        if is_fresh or await self._poller.confirmation(entry_path(name)):
+            self._index.record_request(tarball_path(name, version))
 
     async def had_cooldown(self, package: wire.RegistryPackage, at: datetime) -> bool:
         """Whether any release was too young for the current cooldown rules at an earlier time."""

@@ -12,6 +12,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules.known_package import State
 from hexhub.formats.repository import resource_path
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.releases.release_status import ReleaseStatuses
@@ -42,7 +43,7 @@ class PrefetchedFiles:
 
     async def paths(self, package: str | None = None) -> list[str]:
         """Return all marked paths, or those of one package."""
-        if package is not None and resource_path.parse(f"packages/{package}") is None:
+        if package is not None and resource_path.parse(entry_path(package)) is None:
             return []
         prefix = (self._upstream,) if package is None else (self._upstream, package)
         rows = await table_scans.collect_rows(self._store, PrefetchedFile, *prefix)
