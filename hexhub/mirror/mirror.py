@@ -8,20 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
-import structlog
 
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
-from hexhub.domain.operations import cached_files
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
@@ -35,13 +32,16 @@ from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
+from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
-from hexhub.mirror.client.upstream import PROBED_FILES, Upstream
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
+from hexhub.mirror.registry.access_probe import AccessProbe
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.package_refresher import PackageRefresher
@@ -78,7 +78,6 @@ T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 PROBE_EVERY_S = 3.0
-LOGGED_PATHS_MAX = 20
 
 
 class Mirror:
@@ -148,7 +147,10 @@ class Mirror:
         self.imports = CacheImport(index, cache, files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
-        allowance = Allowance(upstream, self.detection, store, storage, clock, lambda: self.quota)
+        self.quota = Quota()
+        self.eviction = Eviction(upstream, index, cache, files.facts, self.prefetched, self.quota)
+        self.access_probe = AccessProbe(upstream, index)
+        allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
         steps = Steps(
             upstream, index, cache, files, self.names, self.verdicts, allowance, coordinator
         )
@@ -157,10 +159,6 @@ class Mirror:
         )
         self.now = clock.now
         self.active_rules = active_rules
-        self.quota = 0
-        """Bytes of cached tarballs and documentation; 0 for no limit."""
-        self.can_download: Callable[[str], Awaitable[bool]] | None = None
-        """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
         self._tarballs = TarballDownloads(
             upstream, index, cache, files, self.names, self.releases, self.verdicts, self.detection
@@ -287,34 +285,6 @@ class Mirror:
             return key_lists.POLICY
         return await self.cache_policy(path)
 
-    async def probe_access(self) -> str:
-        """Test whether the upstream serves this node. Return the problem, if any."""
-        names = self.index.get("names")
-        known: dict[str | None, str | None]
-        known = {names.path: names.etag} if names else self._sample("packages/")
-        if problem := await self._probe_files(known or {None: None}):
-            return problem
-        # A web filter may block only archives.
-        if failed := self.upstream.failed_tarballs:
-            known = self._sample("tarballs/") | dict.fromkeys(failed)
-            if len(known) >= PROBED_FILES and not (problem := await self._probe_files(known)):
-                failed.clear()
-        return problem
-
-    def _sample(self, prefix: str) -> dict[str | None, str | None]:
-        with self.index.store.view() as view:
-            rows = islice(self.index.scan(view, prefix=prefix), PROBED_FILES)
-            return {row.path: row.etag for row in rows}
-
-    async def _probe_files(self, etags: dict[str | None, str | None]) -> str:
-        """Return the first problem, unless the upstream serves one of these files."""
-        problems = []
-        for path, etag in etags.items():
-            if not (problem := await self.upstream.probe_access(path, etag)):
-                return ""
-            problems.append(problem)
-        return problems[0]
-
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""
         path = request.path
@@ -362,50 +332,9 @@ class Mirror:
 
     # Maintenance
 
-    async def files_to_evict(self, quota: int) -> list[CachedFile]:
-        """Return the files to evict to meet a quota, in the order of eviction."""
-        uses = [
-            (row, None if self.index.is_unrequested(row) else self.index.last_used(row))
-            async for rows in self.index.batches()
-            for row in rows
-            if cached_files.counts_for_quota(row)
-        ]
-        self.read_ahead.allowance.cached_bytes = sum(row.size for row, _ in uses)
-        return cached_files.to_evict(uses, quota, set(await self.prefetched.paths()))
-
-    def evict_for_quota(self, rows: list[CachedFile]) -> None:
-        """Evict files to free space. Prefetched ones retain their mark, so that they are reported."""
-        if paths := self.prefetched.among(row.path for row in rows):
-            structlog.get_logger().warning(
-                "the mirror quota evicted prefetched files; raise it and prefetch them again",
-                upstream=self.upstream.name,
-                count=len(paths),
-                paths=paths[:LOGGED_PATHS_MAX],
-            )
-        self.evict(rows)
-
-    def evict(self, rows: Iterable[CachedFile]) -> None:
-        """Evict files. Garbage collection deletes their objects."""
-        for row in rows:
-            if row.path.startswith("packages/"):
-                self.verified.facts.before_eviction(row)
-            self.cache.evict(row.path)
-
     async def flush(self) -> bool:
         """Replicate the downloads and evictions so far. Returns False on a cluster error."""
         return await self.index.flush()
-
-    def has_facts(self, path: str) -> bool:
-        """Whether a path is the registry entry of a package with stored facts."""
-        resource = resource_path.parse(path)
-        is_entry = resource is not None and resource.kind == "packages"
-        return is_entry and bool(self.facts.get(path.removeprefix("packages/")).facts)
-
-    async def evict_path(self, path: str) -> None:
-        """Evict one file. For a registry entry, this accepts the withdrawal of its flags."""
-        self.cache.evict(path)
-        if self.has_facts(path):
-            await self.facts.accept_withdrawals(path.removeprefix("packages/"), self.now())
 
     def tasks(self) -> Iterable[Task]:
         """Return the tasks that follow the upstream, check name collisions and enforce the quota."""
@@ -416,7 +345,7 @@ class Mirror:
             self.poller.task(),
             self.refresher.task(),
             self.signature_retries.task(),
-            Task("mirror_quota", self._enforce_quota, interval_s),
+            Task("mirror_quota", self.eviction.enforce_quota, interval_s),
         ]
         if not self.is_public:
             tasks.append(
@@ -450,17 +379,6 @@ class Mirror:
         await self.transparent_use.save()
         if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()
-
-    async def _enforce_quota(self) -> None:
-        # An offline mirror could not fetch an evicted file again.
-        if not self.quota or self.upstream.settings.offline:
-            return
-        rows = await self.files_to_evict(self.quota)
-        if self.can_download is not None:
-            names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
-            covered = {name for name in set(names.values()) if await self.can_download(name)}
-            rows = [row for row in rows if names[row.path] in covered]
-        self.evict_for_quota(rows)
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""

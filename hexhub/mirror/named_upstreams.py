@@ -201,7 +201,7 @@ class NamedUpstreams:
         trust = self._trust.of_named(row)
         mirror = self._services.open_mirror(self._settings_for(row.name, row.url, key), trust)
         mirror.names.is_known_elsewhere = partial(self._is_known_elsewhere, row.name)
-        mirror.can_download = partial(self._can_download, row.name)
+        mirror.eviction.can_download = partial(self._can_download, row.name)
         self._defaults.attach(mirror)
         return OpenUpstream(row, key, mirror)
 

@@ -85,7 +85,7 @@ class SettingsOverride:
             connections=configured.connections if new.connections is None else new.connections,
         )
         for mirror in self._mirrors:
-            mirror.quota = self.quota
+            mirror.quota.limit = self.quota
             limited = _with_limits(mirror.upstream.settings, self.effective)
             mirror.adjust(
                 replace(limited, offline=self.effective.offline, paused=self.effective.paused)

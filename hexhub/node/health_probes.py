@@ -65,7 +65,7 @@ def upstreams(hub: Hub) -> dict[str, Probe]:
     for mirror in hub.upstreams.mirrors() if hub.state.is_active else ():
         settings = mirror.upstream.settings
         if not (settings.offline or settings.key_unknown):
-            probes[reports.upstream_work(settings.name)] = mirror.probe_access
+            probes[reports.upstream_work(settings.name)] = mirror.access_probe.run
     return probes
 
 

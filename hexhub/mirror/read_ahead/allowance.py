@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 
 from cluster import Store
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.runtime.single_flight import SingleFlight
@@ -31,9 +31,9 @@ class Allowance:
         store: Store,
         storage: Storage,
         clock: Clock,
-        quota: Callable[[], int],
+        quota: Quota,
     ) -> None:
-        self._quota = quota
+        self.quota = quota
         self._upstream = upstream
         self._detection = detection
         self._store = store
@@ -42,8 +42,6 @@ class Allowance:
         self._spent, self._spent_at = 0.0, clock.monotonic()
         self._is_volume_full, self._measured_at = False, -math.inf
         self._measuring = SingleFlight[None]()
-        self.cached_bytes = math.inf
-        """The size that the quota counts. The quota's task measures it."""
 
     @property
     def is_enabled(self) -> bool:
@@ -72,7 +70,7 @@ class Allowance:
     @property
     def fits_quota(self) -> bool:
         """Whether the quota leaves room for another tarball."""
-        return not self._quota() or self.cached_bytes < self._quota() * QUOTA_SHARE
+        return self.quota.is_below(QUOTA_SHARE)
 
     async def describe_suspension(self) -> str | None:
         """Return why read-ahead caches no new releases now, although it is enabled."""
@@ -80,7 +78,7 @@ class Allowance:
             return None
         if await self.is_volume_full():
             return "the volume is full; free some space"
-        if not self.fits_quota and math.isfinite(self.cached_bytes):
+        if not self.fits_quota and math.isfinite(self.quota.used):
             return "the cache has reached its quota; raise it, or evict files"
         return self._upstream.read_ahead_obstacle
 

@@ -207,7 +207,7 @@ class Steps:
                     allowance.spend(error.received)
                     raise
                 allowance.spend(max(0, size - REQUEST_COST))
-                allowance.cached_bytes += size if policy.is_archive else 0
+                allowance.quota.used += size if policy.is_archive else 0
                 return True
         await cache.read_ahead(path, policy)  # the running fetch has its own connection
         return False

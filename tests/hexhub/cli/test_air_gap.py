@@ -546,7 +546,7 @@ async def test_quota_evicts_nothing_that_cannot_be_fetched_again(world):
     await succeed(inside, "import", await world.export(outside))
     for node, remaining in ((outside, []), (inside, ["1.0.0"])):
         mirror = node.hub.hub.mirror
-        mirror.quota = 1
+        mirror.quota.limit = 1
         await mirror._enforce_quota()
         assert list(mirror.index.tarballs("oak")) == remaining
 

@@ -220,7 +220,7 @@ async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry
     (size,) = [row["size"] for row in rows if row["path"].startswith("tarballs/")]
     mirror = node.hub.hub.mirror
     assert mirror is not None
-    over = await mirror.files_to_evict(size)
+    over = await mirror.eviction.files_to_evict(size)
     assert [row.path for row in over] == ["tarballs/oak-1.0.0.tar"]
     gone = json.loads((await node("mirror", "evict", "--quota", "0", "--json")).out)
     assert {row["path"].partition("/")[0] for row in gone} == {"tarballs"}

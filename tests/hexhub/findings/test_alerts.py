@@ -127,7 +127,7 @@ async def test_an_upstream_that_fails_only_tarballs_is_never_green(world, status
     client = (await world.start("hub", upstream_retry_attempts="0")).hub
     async with monitored(client.hub):
         for name in ("oak", "elm", "ash"):
-            assert await client.hub.mirror.probe_access() == ""
+            assert await client.hub.mirror.access_probe.run() == ""
             world.upstream.statuses[path := f"/tarballs/{name}-1.0.0.tar"] = status
             assert (await client.nobody.get(f"/repo{path}")).status != 200
         await wait_for(client, [expected])

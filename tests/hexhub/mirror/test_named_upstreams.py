@@ -116,7 +116,7 @@ async def test_expired_license_leaves_cached_files_and_is_not_evicted_by_the_quo
     assert (await world.fetch()).status == 200
     world.vendor.secret, world.vendor.refusal = "renewed", refusal
     world.hub.clock.ahead = timedelta(days=30)
-    world.mirror.quota = 1
+    world.mirror.quota.limit = 1
     (quota,) = (task for task in world.mirror.tasks() if task.name == "mirror_quota/oban")
     await quota.step()
     assert (await world.fetch(ENTRY)).headers["X-Cache"] == "STALE"
@@ -134,7 +134,7 @@ async def test_quota_evicts_only_the_packages_that_the_license_still_covers(worl
     await world.fetch()
     await world.fetch("tarballs/oban_web-1.0.0.tar")
     world.vendor.statuses["/tarballs/oban_web-1.0.0.tar"] = 403
-    world.mirror.quota = 1
+    world.mirror.quota.limit = 1
     await next(task for task in world.mirror.tasks() if task.name == "mirror_quota/oban").step()
     assert world.mirror.index.get(TARBALL) is None
     assert world.mirror.index.tarballs("oban_web")

@@ -74,7 +74,7 @@ async def test_the_mark_survives_a_revalidation_a_restart_and_a_chain(world, cau
     else:
         world.upstream.statuses |= dict.fromkeys(LISTS, 403)
     for path in ("names", "versions") if cause == "missing" else ():
-        await mirror(world.central).evict_path(path)
+        await mirror(world.central).eviction.evict_path(path)
     world.upstream.publish("larch", "1.0.0")
     await world.advance(minutes=5)
     await poll(world.branch)
@@ -189,7 +189,7 @@ async def test_the_list_of_a_hub_with_a_later_change_is_no_rollback(world):
     world.upstream.publish("ash", "2.0.0", age=timedelta())
     lower_a_date(world.upstream)
     await world.advance(minutes=5)
-    await mirror(world.central).evict_path("names")
+    await mirror(world.central).eviction.evict_path("names")
     lists = await mirror(world.branch).verified.lists(timedelta())
     assert lists.package("ash").versions == {"1.0.0", "2.0.0"}
 
@@ -204,7 +204,7 @@ async def test_a_rejected_list_hides_no_fact(world, rejecting, versions, fact):
         await add_rules(each, "advisory high", "retired")
     lower_a_date(upstream)
     if rejecting == "branch":
-        await mirror(world.central).evict_path("names")
+        await mirror(world.central).eviction.evict_path("names")
     upstream.freeze("/names")
     await world.advance(minutes=5)
     await poll(node)

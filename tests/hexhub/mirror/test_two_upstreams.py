@@ -142,8 +142,8 @@ async def test_quota_and_garbage_collection_affect_only_their_upstream(both, lim
     )
     for each in (mirror, other):
         each.index.record_use(TARBALL, each.now())
-    assert await mirror.files_to_evict(len(body)) == []
-    mirror.evict(await mirror.files_to_evict(0))
+    assert await mirror.eviction.files_to_evict(len(body)) == []
+    mirror.eviction.evict(await mirror.eviction.files_to_evict(0))
     await both.flush()
     assert (TARBALL in paths(mirror), paths(other)) == (False, PATHS)
     assert (mirror.index.recorded_use(TARBALL), bool(other.index.recorded_use(TARBALL))) == (

@@ -75,7 +75,7 @@ LIVE: dict[str, Seen] = {
     "upstream_wait": ("4321", lambda hub: upstream(hub).wait_s, 4.321),
     "apply": ("/hub.yaml", lambda hub: hub.config_file.path, Path("/hub.yaml")),
     "apply_prune": ("true", lambda hub: hub.config_file.prune, True),
-    "mirror_quota": ("5000", lambda hub: hub.mirror and hub.mirror.quota, 5000),
+    "mirror_quota": ("5000", lambda hub: hub.mirror and hub.mirror.quota.limit, 5000),
 }
 
 

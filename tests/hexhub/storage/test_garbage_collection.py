@@ -84,7 +84,7 @@ async def test_mirror_eviction_frees_a_full_disk(pair, monkeypatch):
     backdate(folder)
     set_free_space(monkeypatch, hub, 40 << 20)
 
-    mirror.evict(await mirror.files_to_evict(0))
+    mirror.eviction.evict(await mirror.eviction.files_to_evict(0))
     await mirror.index.flush()
     await run_task(hub, "storage_sweep")
 

@@ -195,7 +195,9 @@ async def evict(
     prefetched: list[str] = []
     if path is not None:
         prefetched = mirror.prefetched.among([path])
-        is_evicted = mirror.cached.get(path) is None and (prefetched or mirror.has_facts(path))
+        is_evicted = mirror.cached.get(path) is None and (
+            prefetched or mirror.eviction.has_facts(path)
+        )
         rows = [] if is_evicted else [_find_cached(call, path)]
     elif package is not None:
         rows = [
@@ -208,13 +210,13 @@ async def evict(
         if not rows and not prefetched:
             raise NotFound(f"{package} has no cached files")
     elif quota is not None and quota >= 0:
-        rows = await mirror.files_to_evict(quota)
+        rows = await mirror.eviction.files_to_evict(quota)
     else:
         raise Invalid({"path": "specify a path, a package or a quota"})
     value = [_row(mirror, row) for row in rows]
     if not dry_run:
         if path is not None:
-            await mirror.evict_path(path)
+            await mirror.eviction.evict_path(path)
         else:
             await _evict_in_batches(mirror, rows, for_quota=package is None)
         await mirror.flush()
@@ -224,7 +226,7 @@ async def evict(
 
 async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota: bool) -> None:
     """The index buffers a limited number of changes, and discards the oldest. Raises Unavailable."""
-    evict = mirror.evict_for_quota if for_quota else mirror.evict
+    evict = mirror.eviction.evict_for_quota if for_quota else mirror.eviction.evict
     for start in range(0, len(rows), EVICTION_BATCH_MAX):
         if start and not await mirror.flush():
             raise Unavailable(
@@ -304,7 +306,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
     circuit = mirror.upstream.circuit
     return {
         "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
-        "quota": mirror.quota,
+        "quota": mirror.quota.limit,
         "read_ahead": {
             "enabled": mirror.read_ahead.allowance.is_enabled,
             "suspended": await mirror.read_ahead.allowance.describe_suspension(),

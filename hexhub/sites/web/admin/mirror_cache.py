@@ -252,7 +252,7 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
         for start in range(0, len(names), EVICTION_BATCH_SIZE):
             batch = names[start : start + EVICTION_BATCH_SIZE]
             rows = _rows(hub, set(batch))
-            mirror.evict(rows)
+            mirror.eviction.evict(rows)
             await mirror.flush()
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
@@ -306,7 +306,7 @@ async def evict_version(call: Call) -> StreamResponse:
     )
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in _rows(call.hub, {name}) if row.path in paths]
-    mirror.evict(rows)
+    mirror.eviction.evict(rows)
     await mirror.flush()
     await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}

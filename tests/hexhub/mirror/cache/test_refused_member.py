@@ -39,8 +39,8 @@ async def test_a_members_not_found_is_final_only_if_the_registry_agrees(cluster,
         await assert_installs(healthy, NAMES[:12])  # no list is cached yet
         await assert_installs(replica, NAMES[12:24])
         await assert_installs(broken, NAMES[36:])
-        assert "403 for /packages/" in await broken.hub.mirror.probe_access()
-        assert await healthy.hub.mirror.probe_access() == ""
+        assert "403 for /packages/" in await broken.hub.mirror.access_probe.run()
+        assert await healthy.hub.mirror.access_probe.run() == ""
         assert await status(healthy, "/names") == 200
         assert await healthy.hub.mirror.flush()
         await broken.hub.store.barrier()

@@ -41,8 +41,8 @@ async def test_a_postponed_walk_resumes(world, node, monkeypatch, cause):
             case "busy":
                 patch.setattr(type(mirror.upstream.limits), "is_link_busy", True)
             case "quota":
-                patch.setattr(mirror, "quota", mirror.cached.tarball("web", "1.0.0").size)
-                assert await mirror.files_to_evict(mirror.quota) == []
+                patch.setattr(mirror.quota, "limit", mirror.cached.tarball("web", "1.0.0").size)
+                assert await mirror.eviction.files_to_evict(mirror.quota.limit) == []
         await release(world, node)
         is_reported = "suspended: the" in (await node("mirror", "stats")).out
         assert is_reported == (cause not in ("zero", "older member"))

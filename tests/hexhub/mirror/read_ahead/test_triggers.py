@@ -85,7 +85,7 @@ async def test_a_release_is_fetched_when_its_cooldown_ends(world, node, is_first
     await add_rules(node, "cooldown 1d")
     await release(world, node, age=timedelta(hours=23))
     if is_first_copy:
-        await mirror_of(node).evict_path("packages/web")
+        await mirror_of(node).eviction.evict_path("packages/web")
         await install(node, "web-1.0.0")
         await follow(world, node)
     assert world.upstream.requests[NEW] == 0

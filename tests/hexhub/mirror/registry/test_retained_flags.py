@@ -210,9 +210,9 @@ async def test_withdrawal_takes_effect_when_the_upstream_confirms_it_a_day_later
 
 async def test_only_evicting_the_path_accepts_a_withdrawal_immediately(replayed):
     mirror = replayed.hub.hub.mirror
-    mirror.evict([mirror.index.get("packages/acorn")])
+    mirror.eviction.evict([mirror.index.get("packages/acorn")])
     assert (await replayed.get(TARBALL)).status == 403
-    await mirror.evict_path("packages/acorn")
+    await mirror.eviction.evict_path("packages/acorn")
     assert (await replayed.get(TARBALL)).status == 200
 
 

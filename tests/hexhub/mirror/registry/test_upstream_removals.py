@@ -277,7 +277,7 @@ async def test_changes_apply_to_tarballs_without_the_previous_entry(
     await staff.remove("pine", "1.1.0")
     row = mirror.index.get("packages/pine")
     if previous_entry == "evicted":
-        mirror.evict([row])
+        mirror.eviction.evict([row])
     else:
         mirror.index.put(msgspec.structs.replace(row, checksum=bytes(32)))
     assert await staff.later("/packages/pine") == 200

@@ -85,7 +85,7 @@ async def reach_states(world, node, *, cached=True, branch=None):
 
     upstream.stale |= old
     if cached:
-        node.hub.hub.mirror.evict([node.hub.hub.mirror.index.get("packages/replayed")])
+        node.hub.hub.mirror.eviction.evict([node.hub.hub.mirror.index.get("packages/replayed")])
     await world.advance(minutes=5)
 
 
@@ -174,7 +174,7 @@ async def test_every_access_path_matches_the_manual(tmp_path):
         # The results depend neither on memory nor on the cache rows of entries.
         outside = await world.start("outside")
         mirror = outside.hub.hub.mirror
-        mirror.evict(row for row in mirror.index.all() if row.path.startswith("packages/"))
+        mirror.eviction.evict(row for row in mirror.index.all() if row.path.startswith("packages/"))
         assert await all_upstream_paths(outside) == expected
 
         inside = await world.start("inside", offline="true")

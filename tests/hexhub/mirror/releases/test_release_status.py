@@ -45,7 +45,7 @@ async def test_removal_fails_the_first_check_and_outlasts_the_cache(pair, versio
         assert response.status == 422
         assert [each["kind"] for each in response.value["findings"][0]["reasons"]] == ["removed"]
         assert await rule_verdicts.removed_upstream(pair.hub.hub, "hexpm", "pine", "1.1.0")
-        mirror.evict(mirror.index.all())
+        mirror.eviction.evict(mirror.index.all())
     await mirror.facts.flush()
     with pair.hub.hub.store.view() as view:
         assert view.get(UpstreamRemoval, "hexpm", "pine", "1.1.0") is not None

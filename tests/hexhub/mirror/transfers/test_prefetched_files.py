@@ -57,7 +57,7 @@ async def test_the_quota_evicts_prefetched_files_last_and_removed_ones_never(wor
     mirror = node.hub.hub.mirror
 
     async def enforce(quota):
-        mirror.quota = quota
+        mirror.quota.limit = quota
         with capture_logs() as logs:
             await next(task for task in mirror.tasks() if task.name == "mirror_quota").step()
         await settle(node)

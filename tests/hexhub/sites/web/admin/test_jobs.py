@@ -390,4 +390,4 @@ async def test_mirror_settings_survive_a_restart(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, **settings) as hub:
         assert b"an administrator paused it" in (await hub.nobody.get("/packages/elm")).body
         assert hub.hub.mirror is not None
-        assert hub.hub.mirror.quota == 5000
+        assert hub.hub.mirror.quota.limit == 5000
