@@ -25,6 +25,7 @@ from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import docs_path
+from hexhub.mirror.background.allowance import Allowance
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
@@ -37,7 +38,6 @@ from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.eviction import Eviction
-from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
@@ -151,9 +151,7 @@ class Mirror:
         self.eviction = Eviction(upstream, index, cache, files.facts, self.prefetched, self.quota)
         self.access_probe = AccessProbe(upstream, index)
         allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
-        steps = Steps(
-            upstream, index, cache, files, self.names, self.verdicts, allowance, coordinator
-        )
+        steps = Steps(index, cache, files, self.names, self.verdicts, allowance, coordinator)
         self.read_ahead = ReadAhead(
             index, cache, files, self.verdicts, active_rules, allowance, steps, coordinator
         )

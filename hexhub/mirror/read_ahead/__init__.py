@@ -1,5 +1,5 @@
 """Caches the releases that a resolver would select, before a client requests them.
 
 `triggers.py` starts walks, and `walk.py` follows the dependencies. The member that is responsible for
-a package downloads its files (`steps.py`), within its own limits (`allowance.py`).
+a package downloads its files (`steps.py`), within its own limits (`mirror/background/`).
 """

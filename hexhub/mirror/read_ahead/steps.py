@@ -7,7 +7,6 @@ therefore downloads each file once, and no other member decodes it before a clie
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum, auto
@@ -19,13 +18,11 @@ import msgspec
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
+from hexhub.mirror.background.allowance import Allowance
+from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.cache.policies import CachePolicy
-from hexhub.mirror.client.time_limits import Preempted
-from hexhub.mirror.client.upstream import Upstream
-from hexhub.mirror.read_ahead.allowance import REQUEST_COST, Allowance
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
@@ -68,14 +65,9 @@ class Result(msgspec.Struct, kw_only=True):
     """When the rules may select another release."""
 
 
-class _Postponed(Exception):
-    """This node may not download now."""
-
-
 class Steps:
     def __init__(
         self,
-        upstream: Upstream,
         index: CacheIndex,
         cache: FileCache,
         files: VerifiedFiles,
@@ -86,11 +78,10 @@ class Steps:
     ) -> None:
         self._index = index
         self._cache = cache
-        self._upstream = upstream
         self._files = files
         self._names = names
         self._verdicts = verdicts
-        self._allowance = allowance
+        self._downloader = BudgetedDownloader(index, cache, names, allowance)
         self._coordinator = coordinator
         self._entry_policy = replace(files.package, is_read_ahead=True)
         self._tarball_policy = replace(files.tarball, is_read_ahead=True)
@@ -129,17 +120,19 @@ class Steps:
         name, result = step.package, Result()
         try:
             await self._names.require_requestable(name)
-            result.is_new = await self._download(name, entry_path(name), self._entry_policy)
+            result.is_new = await self._downloader.download(
+                name, entry_path(name), self._entry_policy
+            )
             if step.with_tarball:
                 async with self._tarballs:  # first, because the rules can change during the wait
                     await self._select(step, result)
                     if (path := result.tarball) is not None:
                         holds = partial(self._selects, step, path)
-                        await self._download(name, path, self._tarball_policy, holds)
+                        await self._downloader.download(name, path, self._tarball_policy, holds)
                 await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
-        except (_Postponed, Preempted):
+        except Postponed:
             result.outcome = Outcome.POSTPONED
         except HubError:
             result.outcome = Outcome.FAILED
@@ -177,37 +170,3 @@ class Steps:
     async def _selects(self, step: Step, tarball: str) -> bool:
         await self._select(step, result := Result())
         return result.tarball == tarball
-
-    async def _download(
-        self,
-        name: str,
-        path: str,
-        policy: CachePolicy,
-        is_selected: Callable[[], Awaitable[bool]] | None = None,
-    ) -> bool:
-        """Cache a missing file, and return whether this call downloaded it."""
-        cache, allowance = self._cache, self._allowance
-        if self.is_cached(path):
-            return False
-        async with self._upstream.spare_connection():
-            if await allowance.is_volume_full() or not allowance.is_available:
-                raise _Postponed
-            if policy.is_archive and not allowance.fits_quota:
-                raise _Postponed
-            if is_selected and not await is_selected():  # a busy link can delay this for minutes
-                raise _Postponed
-            self._names.require_public(name)
-            if self.is_cached(path):
-                return False
-            if not cache.running.is_fetching(path):
-                allowance.spend(REQUEST_COST)
-                try:
-                    size = (await cache.read_ahead(path, policy)).size
-                except Preempted as error:
-                    allowance.spend(error.received)
-                    raise
-                allowance.spend(max(0, size - REQUEST_COST))
-                allowance.quota.used += size if policy.is_archive else 0
-                return True
-        await cache.read_ahead(path, policy)  # the running fetch has its own connection
-        return False

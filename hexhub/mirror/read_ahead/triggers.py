@@ -17,10 +17,10 @@ from functools import partial
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.errors import HubError
 from hexhub.formats.repository.resolution import ANY
+from hexhub.mirror.background.allowance import Allowance
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.read_ahead.allowance import Allowance
 from hexhub.mirror.read_ahead.steps import Outcome, Steps
 from hexhub.mirror.read_ahead.walk import Walk
 from hexhub.mirror.registry.list_poller import PACKAGES, POLL_EVERY_S, is_recently_used

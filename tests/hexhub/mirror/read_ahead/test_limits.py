@@ -7,8 +7,8 @@ import pytest
 from aiohttp.web import Response
 
 from hexhub.domain.core import cluster_version
+from hexhub.mirror.background.allowance import REQUEST_COST
 from hexhub.mirror.client.connection_slots import ConnectionSlots
-from hexhub.mirror.read_ahead.allowance import REQUEST_COST
 from hexhub.storage import disk_reserve
 from tests.hexhub.mirror.read_ahead.walks import (
     NEW,

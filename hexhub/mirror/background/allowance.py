@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
+from contextlib import AbstractAsyncContextManager
 
 from cluster import Store
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
@@ -60,6 +62,16 @@ class Allowance:
         self.spend(0)
         has_budget = self._spent < self._upstream.settings.read_ahead
         return has_budget and self.is_enabled and not self._upstream.read_ahead_obstacle
+
+    def connection(self) -> AbstractAsyncContextManager[None]:
+        """Wait for a connection that no client needs, and hold it."""
+        return self._upstream.spare_connection()
+
+    async def permits(self, policy: CachePolicy) -> bool:
+        """Whether the download of this kind of file may start now."""
+        if await self.is_volume_full() or not self.is_available:
+            return False
+        return self.fits_quota or not policy.is_archive
 
     def spend(self, size: int) -> None:
         """Subtract bytes from the budget, which refills continuously."""

@@ -1,0 +1,1 @@
+"""Downloads the files that no client has requested, within limits that protect the clients."""
