@@ -991,6 +991,15 @@ class Config:
         bare=False,
         live=True,
     )
+    mirror_complete: bool = _setting(
+        v.boolean,
+        False,
+        "Cache every package and release of the public upstream, and follow its changes. Turning "
+        "this off deletes the files that no client has requested",
+        scope="cluster",
+        bare=False,
+        live=True,
+    )
     mirror_quota: int = _setting(
         v.size(0),
         0,

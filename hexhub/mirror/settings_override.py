@@ -9,7 +9,7 @@ from cluster import Change
 from hexhub.domain.operations import mirror_settings
 from hexhub.domain.operations.mirror_settings import MIRROR, MirrorSettings
 from hexhub.mirror.client.settings import UpstreamSettings
-from hexhub.schema import Setting
+from hexhub.schema import PUBLIC, MemberSettings, Setting
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -43,6 +43,7 @@ class SettingsOverride:
             retry_delay=round(self._settings.retry_delay_s * 1000),
             connections=self._settings.connections,
             quota=self._quota,
+            complete=self._settings.complete,
         )
 
     def attach(self, mirror: Mirror) -> None:
@@ -61,16 +62,21 @@ class SettingsOverride:
         self._apply()
 
     def _changed(self, change: Change) -> None:
-        if change.keys is None or (Setting, (MIRROR,)) in change.keys:
+        if change.keys is None or any(
+            record is MemberSettings or (record, key) == (Setting, (MIRROR,))
+            for record, key in change.keys
+        ):
             self._apply()
 
     def _apply(self) -> None:
         with self._store.view() as view:
             new = mirror_settings.current(view)
+            complete = mirror_settings.is_complete(view, configured=self._settings.complete)
         configured = self._settings
         self.quota = self._quota if new.quota is None else new.quota
         self.effective = replace(
             configured,
+            complete=complete,
             offline=self.offline or new.paused,
             paused=new.paused and not self.offline,
             wait_s=configured.wait_s if new.wait is None else new.wait / 1000,
@@ -104,5 +110,6 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
         connections=source.connections,
         polling=source.polling,
         read_ahead=source.read_ahead,
+        complete=source.complete and settings.name == PUBLIC,
         wants_tls=source.wants_tls,
     )

@@ -150,6 +150,7 @@ def upstream_settings(config: Config) -> UpstreamSettings:
         connections=config.upstream_connections,
         polling=config.upstream_polling,
         read_ahead=config.upstream_read_ahead,
+        complete=config.mirror_complete,
         wants_tls=config.upstream_verify == "tls",
         ca_file=config.upstream_ca_file,
         offline=config.offline,

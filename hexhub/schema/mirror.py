@@ -32,6 +32,19 @@ class FileAdmission(Value, kw_only=True):
     tls_only: bool = False
 
 
+class EntrySummary(Value, kw_only=True):
+    """The parts of a registry entry that the signed lists can be compared with.
+
+    `digest` covers its versions and retirements. The times are the earliest and the latest
+    publication among the releases that have one.
+    """
+
+    digest: bytes
+    first_at: datetime | None = None
+    last_at: datetime | None = None
+    has_undated: bool = False
+
+
 @schema.table("kept", key=("path",))
 class CachedFile(Record, kw_only=True):
     """A verified, cached copy of an upstream file. `checksum` identifies it in storage.
@@ -50,6 +63,8 @@ class CachedFile(Record, kw_only=True):
     release before 0.7.0 wrote, have no `admission`.
     A file with `read_ahead_at` is *unrequested* until it has a `CachedFileUse`, so no write of this
     row can undo a request. `is_first_copy` marks an entry that has not changed since it was cached.
+    `is_fill` marks an unrequested file that only the complete mirror needs. The transaction that
+    records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
     """
 
     path: str
@@ -71,6 +86,8 @@ class CachedFile(Record, kw_only=True):
     failure_reported_at: datetime | None = None
     read_ahead_at: datetime | None = None
     is_first_copy: bool = False
+    is_fill: bool = False
+    summary: EntrySummary | None = None
 
 
 @schema.table("kept_uses", key=("path",))
@@ -91,6 +108,29 @@ class PrefetchedFile(Record, kw_only=True):
     upstream: str
     package: str
     path: str
+
+
+@schema.table("fill_failures", key=("package", "path"))
+class FillFailure(Record, kw_only=True):
+    """A listed file that the complete mirror has failed to cache `since` then."""
+
+    package: str
+    path: str
+    reason: str
+    since: datetime
+    retry_at: datetime
+
+
+@schema.table("discarded_fill", key=("id",))
+class DiscardedFill(Record, kw_only=True):
+    """The concatenated checksums of `is_fill` files whose rows were deleted together.
+
+    They explain these unreferenced objects to the safety limit of garbage collection.
+    """
+
+    id: str
+    checksums: bytes
+    at: datetime
 
 
 @schema.table("upstream_removals", key=("upstream", "package", "version"))

@@ -366,6 +366,8 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     ),
     s.CachedFile: (Accumulates("a file that the mirror caches, unless it has a quota"),),
     s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
+    s.FillFailure: (Managed("the complete mirror, for each listed file that it lacks"),),
+    s.DiscardedFill: (Expires("mirror_read_ahead", "after 30 days"),),
     s.PrefetchedFile: (Accumulates("a file that an operator prefetches"),),
     s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),
     s.ReleaseFacts: (Accumulates("a used upstream release with an advisory or a checked license"),),

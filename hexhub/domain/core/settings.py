@@ -17,6 +17,8 @@ FORMER_UPSTREAMS = "former_upstreams"
 """The lowercase names of removed upstreams, separated by spaces."""
 TRANSPARENT_USE = "transparent_use"
 """The last day on which mix fetched each upstream's own registry."""
+FILL_STOP = "fill_stop"
+"""Why the member that fills the complete mirror has stopped."""
 
 
 def get(view: View, name: str) -> bytes | None:

@@ -127,10 +127,13 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
     "the mirror's cache": (
         s.CachedFile,
         s.CachedFileUse,
+        s.DiscardedFill,
+        s.FillFailure,
         s.PrefetchedFile,
         s.ReleaseFacts,
         s.SourceRepository,
         s.UpstreamRemoval,
+        "fill_stop",
     ),
     "uploaded lock files": (
         s.ProjectDigest,

@@ -135,14 +135,14 @@ def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> N
 
 
 def is_unrequested(view: View, row: CachedFile) -> bool:
-    """Whether only read-ahead has fetched a file."""
+    """Whether only read-ahead or the complete mirror has fetched a file."""
     return row.read_ahead_at is not None and view.get(CachedFileUse, row.path) is None
 
 
 def _merge_read_ahead(tx: Transaction, old: CachedFile, row: CachedFile) -> CachedFile:
     """A client's concurrent download counts as a request, but that of a replaced tarball does not."""
     if old.checksum == row.checksum or not row.path.startswith(EVICTABLE):
-        return msgspec.structs.replace(row, read_ahead_at=old.read_ahead_at)
+        return msgspec.structs.replace(row, read_ahead_at=old.read_ahead_at, is_fill=old.is_fill)
     if use := tx.get(CachedFileUse, row.path):
         tx.delete(use)
     return row
@@ -151,8 +151,10 @@ def _merge_read_ahead(tx: Transaction, old: CachedFile, row: CachedFile) -> Cach
 def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
     """Record access times, skipping files that were evicted in the meantime."""
     for use in uses:
-        if tx.get(CachedFile, use.path) is not None:
+        if (row := tx.get(CachedFile, use.path)) is not None:
             tx.put(use)
+            if row.is_fill:
+                tx.put(msgspec.structs.replace(row, is_fill=False))
 
 
 def prefetch_mark(view: View, upstream: str, path: str) -> PrefetchedFile | None:

@@ -12,14 +12,16 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, settings, validation
+from hexhub.domain.core import audit, cluster_version, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
-from hexhub.schema import Setting
+from hexhub.schema import MemberSettings, Setting
 
 MIRROR = "mirror"
+COMPLETE_VARIABLE = "HEXHUB_MIRROR_COMPLETE"
+COMPLETE_RELEASE = "0.10.0"
 
 BOUNDS = {
     "wait": (0, 60_000),
@@ -46,6 +48,7 @@ class MirrorSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     retry_delay: int | None = None
     connections: int | None = None
     quota: int | None = None
+    complete: bool | None = None
 
 
 NO_OVERRIDES = MirrorSettings()
@@ -55,6 +58,17 @@ def current(view: View) -> MirrorSettings:
     """Return the stored overrides of the mirror's settings, or `NO_OVERRIDES`."""
     stored = settings.get(view, MIRROR)
     return msgspec.json.decode(stored, type=MirrorSettings) if stored else NO_OVERRIDES
+
+
+def is_complete(view: View, *, configured: bool) -> bool:
+    """Whether the complete mirror is turned on. `configured` is this node's own value.
+
+    Any member's setting turns it on, or one that lacks it would delete what the others fetch.
+    """
+    if (override := current(view).complete) is not None:
+        return override
+    values = (row.values.get(COMPLETE_VARIABLE) for row in view.scan(MemberSettings))
+    return configured or any(each and each.text == "true" for each in values)
 
 
 def describe_range(name: str) -> str:
@@ -74,7 +88,9 @@ def format_field(name: str, value: int | None) -> str:
     return format_size(value) if name == "quota" else str(value)
 
 
-def parse_form(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
+def parse_form(
+    fields: Mapping[str, str], *, paused: bool, complete: bool | None = None
+) -> MirrorSettings:
     """Parse the settings form. An empty field becomes None. Raises Invalid."""
     problems: dict[str, str | None] = {}
     values: dict[str, int | None] = {}
@@ -88,11 +104,11 @@ def parse_form(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
         values[name] = number
         problems[name] = None if not text or fits else f"must be {describe_range(name)}"
     validation.check(problems)
-    return MirrorSettings(paused=paused, **values)
+    return MirrorSettings(paused=paused, complete=complete, **values)
 
 
 def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> None:
-    """Store the overrides for all nodes. Raises Invalid for values out of range."""
+    """Store the overrides for all nodes. Raises Invalid for values out of range, and MemberTooOld."""
     for name, (least, greatest) in BOUNDS.items():
         value = getattr(new, name)
         if value is not None and not least <= value <= greatest:
@@ -100,10 +116,12 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     old = current(tx)
     if new == old:
         return
+    if new.complete and not old.complete:
+        cluster_version.require(tx, COMPLETE_RELEASE, "the complete mirror")
     tx.put(Setting(name=MIRROR, value=msgspec.json.encode(new)))
     changed = {
         name: getattr(new, name)
-        for name in ("paused", *BOUNDS)
+        for name in ("paused", "complete", *BOUNDS)
         if getattr(new, name) != getattr(old, name)
     }
     summary = ", ".join(f"{name} {_describe_value(value)}" for name, value in changed.items())

@@ -79,6 +79,8 @@ class CacheIndex:
         self._surveyed = False
         self.on_change: Callable[[str], None] = lambda key: None
         """Called with the key of each file that is added, replaced or removed."""
+        self.watchers: list[Callable[[str | None], None]] = []
+        """Each receives the path of a file that may have changed, or None for all files."""
         self.changes = 0
         """Incremented when any file may have changed."""
         self._stored = AppliedMemo(store, self._read)
@@ -88,6 +90,11 @@ class CacheIndex:
     def store(self) -> Store:
         """The store that holds the index."""
         return self._store
+
+    @property
+    def backlog(self) -> int:
+        """The number of rows that await their transaction."""
+        return len(self._waiting)
 
     def key(self, path: str) -> str:
         """Return the key that identifies a file among those of all upstreams."""
@@ -102,6 +109,8 @@ class CacheIndex:
         """Invalidate the responses and other values derived from a file."""
         self.changes += 1
         self.on_change(self.key(path))
+        for watcher in self.watchers:
+            watcher(path)
         if path.startswith("tarballs/"):  # `tarballs/NAME` stands for all of a package's
             self.on_change(self.key(path.partition("-")[0]))
 
@@ -124,6 +133,8 @@ class CacheIndex:
             self.removed.clear()
             self.failing.clear()
             self.changes += 1
+            for watcher in self.watchers:
+                watcher(None)
             return
         # Offline, a use can reveal a file that was read ahead.
         tables = (CachedFile, CachedFileUse) if self.is_offline() else (CachedFile,)
@@ -152,7 +163,7 @@ class CacheIndex:
         return self._accepts(row) and not (may_be_unsafe and self.is_unrequested(row))
 
     def is_unrequested(self, row: CachedFile) -> bool:
-        """Whether only read-ahead has fetched a file."""
+        """Whether only read-ahead or the complete mirror has fetched a file."""
         return row.read_ahead_at is not None and self.recorded_use(row.path) is None
 
     def get_any(self, path: str) -> CachedFile | None:
@@ -226,6 +237,25 @@ class CacheIndex:
             with self._store.view() as view:
                 use = view.get(CachedFileUse, self.key(path))
         return use.used_at if use else None
+
+    async def used_since(self, prefix: str, since: datetime) -> dict[str, datetime]:
+        """Return the latest use of the files below a prefix. It reads no row of an unused file."""
+        start = after = self.key(prefix)
+        uses: dict[str, CachedFileUse] = {}
+        while True:
+            with self._store.view() as view:
+                rows = islice(view.scan(CachedFileUse, after=(after,)), BATCH_ROWS)
+                found = list(takewhile(lambda use: use.path.startswith(start), rows))
+            uses.update((use.path, use) for use in found)
+            if len(found) < BATCH_ROWS:
+                break
+            after = found[-1].path
+            await asyncio.sleep(0)
+        return {
+            prefix + key.removeprefix(start): use.used_at
+            for key, use in (uses | self._uses).items()
+            if use.used_at > since and key.startswith(start)
+        }
 
     def put(self, row: CachedFile, replaces: CachedFile | None = None) -> None:
         """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""

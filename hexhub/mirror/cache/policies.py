@@ -14,7 +14,7 @@ from hexhub.formats.network.time_budgets import ARCHIVE_WAIT_S
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import Headers
 from hexhub.mirror.client.settings import Site
-from hexhub.schema import CachedFile, FileAdmission, RetainedFlags
+from hexhub.schema import CachedFile, EntrySummary, FileAdmission, RetainedFlags
 
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
 Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable["Verified | None"]]
@@ -37,6 +37,7 @@ class Verified:
 
     admission: FileAdmission
     retained: RetainedFlags | None = None
+    summary: EntrySummary | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +74,8 @@ class CachePolicy:
     """Whether the upstream's headers are recorded for `HeaderRelay`."""
     is_read_ahead: bool = False
     """Whether no client has requested the file. A failure then has no effect on clients."""
+    is_fill: bool = False
+    """Whether the complete mirror fetches the file. It then also has `is_read_ahead`."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
 

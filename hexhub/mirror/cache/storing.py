@@ -99,10 +99,12 @@ class FileStorer:
 
     def _with_origin(self, row: CachedFile, policy: CachePolicy) -> CachedFile:
         if (previous := self._index.get_any(row.path)) is not None:
-            return replace(row, read_ahead_at=previous.read_ahead_at)  # a refresh is no request
+            # A refresh is no request.
+            return replace(row, read_ahead_at=previous.read_ahead_at, is_fill=previous.is_fill)
         return replace(
             row,
             read_ahead_at=row.fetched_at if policy.is_read_ahead else None,
+            is_fill=policy.is_fill,
             is_first_copy=row.path.startswith("packages/"),
         )
 
@@ -117,6 +119,7 @@ class FileStorer:
             etag=fetched.etag,
             fetched_at=at,
             retained=verified.retained if verified else None,
+            summary=verified.summary if verified else None,
             admission=verified.admission if verified else None,
             failure_reported_at=at if fetched.info.reports_failure else None,
         )

@@ -31,6 +31,8 @@ class UpstreamSettings:
     """Whether the signed lists are polled while the mirror is in use."""
     read_ahead: int = 0
     """The bytes per minute for files that no client has requested yet."""
+    complete: bool = False
+    """Whether the complete mirror is turned on. It applies only to the public upstream."""
     wants_tls: bool = False
     """Whether HEXHUB_UPSTREAM_VERIFY is `tls`."""
     ca_file: Path | None = None

@@ -75,6 +75,7 @@ LIVE: dict[str, Seen] = {
     "upstream_wait": ("4321", lambda hub: upstream(hub).wait_s, 4.321),
     "apply": ("/hub.yaml", lambda hub: hub.config_file.path, Path("/hub.yaml")),
     "apply_prune": ("true", lambda hub: hub.config_file.prune, True),
+    "mirror_complete": ("true", lambda hub: upstream(hub).complete, True),
     "mirror_quota": ("5000", lambda hub: hub.mirror and hub.mirror.quota.limit, 5000),
 }
 
@@ -95,7 +96,7 @@ async def test_a_reload_applies_every_live_setting(tmp_path: Path, pair: Pair) -
     hubs_settings = {name.lower(): text for name, text in folder.items()}
     async with hubs.running(tmp_path / "third", **hubs_settings) as hub:
         for name, (text, seen, expected) in LIVE.items():
-            of = pair.hub.hub if "upstream" in name or name == "mirror_quota" else hub.hub
+            of = pair.hub.hub if "upstream" in name or name.startswith("mirror_") else hub.hub
             assert seen(of) != expected, name
             environ = {f"HEXHUB_{name.upper()}": text, **folder}
             apply(load(environ, checkout=tmp_path), of)
