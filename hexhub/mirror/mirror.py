@@ -34,6 +34,7 @@ from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.cache.quota import Quota
+from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
@@ -101,6 +102,7 @@ class Mirror:
         self.index = index = CacheIndex(
             store, clock, upstream.name, trust.accepts, lambda: upstream.settings.offline
         )
+        self.totals = CacheTotals(index)
         self.cached = Inventory(self.index)
         """The view of `index` for code outside this package."""
         self.store = store
@@ -372,7 +374,7 @@ class Mirror:
 
     async def _survey(self) -> None:
         await self.cache.freshness.save()
-        await self.index.load_marks()
+        await self.totals.read()
         await self.facts.flush()
         await self.transparent_use.save()
         if self.is_public:  # hosted names collide only with the public upstream's
@@ -384,6 +386,7 @@ class Mirror:
         self.names.close()
         await self.cache.close()
         await self.facts.close()
+        await self.totals.close()
         await self.index.close()
         await self.upstream.close()
         self.verified.close()

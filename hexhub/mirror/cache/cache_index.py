@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import islice, takewhile
@@ -26,7 +26,6 @@ from cachetools import LRUCache
 
 from cluster import Change, ClusterError, DiskFull, using_disk_reserve
 from hexhub.clock import Clock
-from hexhub.derived import table_scans
 from hexhub.derived.applied_memo import AppliedMemo
 from hexhub.domain.operations import cached_files
 from hexhub.domain.operations.cached_files import RowChange
@@ -73,14 +72,15 @@ class CacheIndex:
         self._writing = asyncio.Lock()
         self._flushing: asyncio.Task[None] | None = None
         self.removed: set[str] = set()
-        """Paths of cached tarballs that the upstream removed. Filled by `load_marks`."""
+        """Paths of cached tarballs that the upstream removed. Filled by `add_marks`."""
         self.failing: set[str] = set()
-        """Paths whose rows record a signature failure. Also filled by `load_marks`."""
-        self._surveyed = False
+        """Paths whose rows record a signature failure. Also filled by `add_marks`."""
         self.on_change: Callable[[str], None] = lambda key: None
         """Called with the key of each file that is added, replaced or removed."""
         self.watchers: list[Callable[[str | None], None]] = []
         """Each receives the path of a file that may have changed, or None for all files."""
+        self.use_watchers: list[Callable[[str], None]] = []
+        """Each receives the path of a file whose recorded use may have changed."""
         self.changes = 0
         """Incremented when any file may have changed."""
         self._stored = AppliedMemo(store, self._read)
@@ -114,31 +114,35 @@ class CacheIndex:
         if path.startswith("tarballs/"):  # `tarballs/NAME` stands for all of a package's
             self.on_change(self.key(path.partition("-")[0]))
 
-    async def load_marks(self) -> None:
-        """Load the removed and the failing paths, once per start or snapshot restore."""
-        if self._surveyed:
-            return
-        self._surveyed = True  # set first: the subscription covers changes during the scan
-        try:
-            async for rows in self.batches(pause_s=table_scans.PAUSE_S):
-                self.removed.update(row.path for row in rows if row.removed_at is not None)
-                self.failing.update(row.path for row in rows if _is_failing(row))
-        except BaseException:
-            self._surveyed = False
-            raise
+    def add_marks(self, rows: Iterable[CachedFile]) -> None:
+        """Note the removed and the failing paths. `CacheTotals` passes every row after a start."""
+        for row in rows:
+            if row.removed_at is not None:
+                self.removed.add(row.path)
+            if _is_failing(row):
+                self.failing.add(row.path)
+
+    def _note_use(self, key: str) -> None:
+        if (path := self.path_of(key)) is not None:
+            for watcher in self.use_watchers:
+                watcher(path)
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
-            self._surveyed = False
             self.removed.clear()
             self.failing.clear()
             self.changes += 1
             for watcher in self.watchers:
                 watcher(None)
             return
-        # Offline, a use can reveal a file that was read ahead.
-        tables = (CachedFile, CachedFileUse) if self.is_offline() else (CachedFile,)
-        keys = {key[0] for record, key in change.keys if record in tables}
+        keys = {key[0] for record, key in change.keys if record is CachedFile}
+        used = {key[0] for record, key in change.keys if record is CachedFileUse}
+        for key in used:
+            self._note_use(key)
+        if used and self.is_offline():  # a use can reveal a file that was read ahead
+            with self._store.view() as view:
+                rows = (view.get(CachedFile, key) for key in used)
+                keys.update(row.path for row in rows if row and row.read_ahead_at is not None)
         paths = [path for key in keys if (path := self.path_of(key)) is not None]
         for path in paths:
             self.invalidate(path)
@@ -238,6 +242,21 @@ class CacheIndex:
                 use = view.get(CachedFileUse, self.key(path))
         return use.used_at if use else None
 
+    def uses_among(self, view: View, rows: Sequence[CachedFile]) -> dict[str, datetime]:
+        """Return `recorded_use` by path for consecutive rows, with one range read."""
+        if not rows:
+            return {}
+        first, last = self.key(rows[0].path), self.key(rows[-1].path)
+        stored = [view.get(CachedFileUse, first)]
+        if last != first:
+            later = view.scan(CachedFileUse, after=(first,))
+            within = takewhile(lambda use: use.path <= last, later)
+            stored += within
+        if self._uses:
+            stored += (self._uses.get(self.key(row.path)) for row in rows)
+        start = len(first) - len(rows[0].path)
+        return {use.path[start:]: use.used_at for use in stored if use}
+
     async def used_since(self, prefix: str, since: datetime) -> dict[str, datetime]:
         """Return the latest use of the files below a prefix. It reads no row of an unused file."""
         start = after = self.key(prefix)
@@ -328,12 +347,15 @@ class CacheIndex:
         self._noted[path] = now
         key = self.key(path)
         self._uses[key] = CachedFileUse(path=key, used_at=now)
+        self._note_use(key)
 
     def _write(self, path: str, change: RowChange) -> None:
         self.invalidate(path)
         if len(self._waiting) >= WAITING_MAX:
             # Bound memory during a long write outage. A dropped file is fetched again.
-            self._waiting.pop(next(iter(self._waiting)))
+            oldest = next(iter(self._waiting))
+            del self._waiting[oldest]
+            self.invalidate(oldest)
         if (unwritten := self._waiting.pop(path, None)) is not None:
             change = replace(change, replaces=unwritten.replaces)  # the table still has that copy
         self._waiting[path] = change
@@ -403,6 +425,7 @@ class CacheIndex:
             for use in uses:
                 if self._uses.get(use.path) is use:
                     del self._uses[use.path]
+                    self._note_use(use.path)  # the table may have ignored it
         except ClusterError as error:
             # Times of use only order evictions. The last member to stop can never write its own.
             log = structlog.get_logger()

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 import pytest_asyncio
 
+from cluster import Change
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
@@ -234,11 +235,11 @@ async def test_cached_tarballs_of_removed_releases_are_marked(
     assert (result.refused, rule_verdicts.REMOVED in result.why) == (False, True)
 
     # What is read anew after a start, or when another node's tables come as a whole.
-    copies.removed.clear()
-    copies._surveyed = False
-    with patch.object(copies, "batches", side_effect=MemoryError), pytest.raises(MemoryError):
-        await copies.load_marks()
-    await copies.load_marks()
+    copies._changed(Change(hub.hub.store.applied, None))
+    assert not copies.removed
+    with patch.object(copies, "scan", side_effect=MemoryError), pytest.raises(MemoryError):
+        await hub.hub.mirror.totals.read()
+    await hub.hub.mirror.totals.read()
     assert copies.removed == {"tarballs/larch-1.0.0.tar"}
 
     # A rule that needs facts has none of it.
