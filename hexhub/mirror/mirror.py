@@ -26,7 +26,10 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import docs_path
 from hexhub.mirror.background.allowance import Allowance
+from hexhub.mirror.background.downloader import BudgetedDownloader
+from hexhub.mirror.background.expiry import Expiry
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
@@ -38,6 +41,12 @@ from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.complete.allowance import FillAllowance
+from hexhub.mirror.complete.complete_mirror import CompleteMirror
+from hexhub.mirror.complete.coverage import Coverage
+from hexhub.mirror.complete.fill import Fill
+from hexhub.mirror.complete.gaps import GapFinder
+from hexhub.mirror.complete.package_fill import PackageFill
 from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.triggers import ReadAhead
@@ -111,20 +120,21 @@ class Mirror:
         )
         self.signature_failures = self.cache.signature_failures
         self.signature_retries = SignatureRetries(self.cache, self.cache_policy)
-        self._relay = HeaderRelay(upstream, self.index, self.cache, coordinator)
         self.facts = FactStore(self.index, clock)
         self.detection = HubDetection(
             upstream,
             folder / f"{upstream.name}.is-hub",
             has_own_key=not trust.has_hexpm_key,
         )
+        mode = CompleteMode(upstream, index, self.detection)
+        self._relay = HeaderRelay(upstream, index, cache, coordinator, mode)
         self.verified = files = VerifiedFiles(
             self.index, self.cache, storage, small, self.facts, self.detection
         )
         self.names = PrivateNames(upstream, index, cache, files)
-        self.poller = ListPoller(upstream, index, cache, files)
+        self.poller = ListPoller(upstream, index, cache, files, mode)
         self.refresher = PackageRefresher(
-            index, cache, files, self.poller, coordinator, self.names.require_public
+            index, cache, files, self.poller, coordinator, mode, self.names.require_public
         )
         self.releases = ReleaseStatuses(
             upstream,
@@ -154,14 +164,41 @@ class Mirror:
         self.access_probe = AccessProbe(upstream, index)
         allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
         steps = Steps(index, cache, files, self.names, self.verdicts, allowance, coordinator)
+        expiry = Expiry(index, self.totals, mode, clock.now)
         self.read_ahead = ReadAhead(
-            index, cache, files, self.verdicts, active_rules, allowance, steps, coordinator
+            index, cache, files, self.verdicts, active_rules, allowance, steps, coordinator, expiry
         )
         self.now = clock.now
         self.active_rules = active_rules
+        self.complete = self._open_complete(mode, allowance, clock)
         self._storage = storage
         self._tarballs = TarballDownloads(
             upstream, index, cache, files, self.names, self.releases, self.verdicts, self.detection
+        )
+
+    def _open_complete(
+        self, mode: CompleteMode, read_ahead: Allowance, clock: Clock
+    ) -> CompleteMirror:
+        index, cache, files, poller = self.index, self.cache, self.verified, self.poller
+        finder = GapFinder(index, files, self.names, self.verdicts, self.installers)
+        coverage = Coverage(index, files, finder, self.names, self.active_rules, clock.now)
+        allowance = FillAllowance(self.upstream, index, poller, mode, read_ahead)
+        downloader = BudgetedDownloader(index, cache, self.names, allowance)
+        packages = PackageFill(
+            index, cache, files, poller, self.verdicts, self.installers, downloader
+        )
+        fill = Fill(index, coverage, packages, allowance, self.coordinator, clock)
+        return CompleteMirror(
+            index,
+            self.totals,
+            mode,
+            poller,
+            self.installers,
+            coverage,
+            fill,
+            allowance,
+            self.coordinator,
+            clock,
         )
 
     @property
@@ -171,6 +208,8 @@ class Mirror:
 
     def adjust(self, settings: UpstreamSettings) -> None:
         """Apply new settings. The caller clears the response cache."""
+        if settings.complete != self.upstream.settings.complete:
+            self.complete.note_setting()
         self.upstream.adjust(settings)
         if settings.wants_tls != self.trust.wants_tls:
             self.trust.wants_tls = settings.wants_tls
@@ -352,7 +391,7 @@ class Mirror:
                 Task("mirror_names", self._fetch_names, None, initial_delay_s=0, on_copy=False)
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
-        tasks.append(self.read_ahead.task(self.refresher.finished))
+        tasks += [self.read_ahead.task(self.refresher.finished), *self.complete.tasks()]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:
@@ -373,7 +412,7 @@ class Mirror:
             await self.cache.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
-        await self.cache.freshness.save()
+        await self.cache.freshness.save(if_due=True)
         await self.totals.read()
         await self.facts.flush()
         await self.transparent_use.save()
@@ -383,6 +422,7 @@ class Mirror:
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""
         await self.read_ahead.close()
+        self.complete.coverage.close()
         self.names.close()
         await self.cache.close()
         await self.facts.close()

@@ -51,8 +51,7 @@ class Allowance:
         return (
             self._upstream.settings.read_ahead > 0
             and self._upstream.name == PUBLIC
-            and not self._detection.is_hub
-            and not (self._upstream.has_sent_hub_header or self._upstream.has_sent_relay_header)
+            and not self._detection.is_hub_or_relay
             and self._store.schema_number >= SCHEMA_OF_RELEASE["0.9.0"]
         )
 
@@ -61,7 +60,7 @@ class Allowance:
         """Whether a download may start now, if the volume has room."""
         self.spend(0)
         has_budget = self._spent < self._upstream.settings.read_ahead
-        return has_budget and self.is_enabled and not self._upstream.read_ahead_obstacle
+        return has_budget and self.is_enabled and not self._upstream.background_obstacle()
 
     def connection(self) -> AbstractAsyncContextManager[None]:
         """Wait for a connection that no client needs, and hold it."""
@@ -92,7 +91,7 @@ class Allowance:
             return "the volume is full; free some space"
         if not self.fits_quota and math.isfinite(self.quota.used):
             return "the cache has reached its quota; raise it, or evict files"
-        return self._upstream.read_ahead_obstacle
+        return self._upstream.background_obstacle()
 
     async def is_volume_full(self) -> bool:
         """Whether caching is paused. A burst of downloads shares one measurement."""

@@ -1,15 +1,33 @@
-"""Downloads one missing file at a time, when an `Allowance` permits it."""
+"""Downloads one missing file at a time, within the limits of read-ahead or of the complete mirror."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Protocol
 
-from hexhub.mirror.background.allowance import REQUEST_COST, Allowance
+from hexhub.mirror.background.allowance import REQUEST_COST
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy
+from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.registry.private_names import PrivateNames
+
+
+class Limits(Protocol):
+    """See `Allowance` for the meaning of each member."""
+
+    quota: Quota
+
+    def connection(self) -> AbstractAsyncContextManager[None]:
+        """Hold a connection."""
+
+    async def permits(self, policy: CachePolicy) -> bool:
+        """Whether a download may start now."""
+
+    def spend(self, size: int) -> None:
+        """Subtract bytes from the budget."""
 
 
 class Postponed(Exception):
@@ -18,12 +36,22 @@ class Postponed(Exception):
 
 class BudgetedDownloader:
     def __init__(
-        self, index: CacheIndex, cache: FileCache, names: PrivateNames, allowance: Allowance
+        self, index: CacheIndex, cache: FileCache, names: PrivateNames, allowance: Limits
     ) -> None:
         self._index = index
         self._cache = cache
         self._names = names
         self._allowance = allowance
+
+    @asynccontextmanager
+    async def connection(self, name: str, policy: CachePolicy) -> AsyncIterator[None]:
+        """Hold a connection for one request about a package, if any. Raises Postponed, NotFound."""
+        async with self._allowance.connection():
+            if not await self._allowance.permits(policy):
+                raise Postponed
+            if name:
+                self._names.require_public(name)
+            yield
 
     async def download(
         self,
@@ -39,12 +67,10 @@ class BudgetedDownloader:
         if self._index.get(path) is not None:
             return False
         try:
-            async with self._allowance.connection():
-                if not await self._allowance.permits(policy):
-                    raise Postponed
+            async with self.connection(name, policy):
                 if is_wanted and not await is_wanted():  # a busy link can delay this for minutes
                     raise Postponed
-                self._names.require_public(name)
+                self._names.require_public(name)  # again, after that wait
                 if self._index.get(path) is not None:
                     return False
                 if not self._cache.running.is_fetching(path):

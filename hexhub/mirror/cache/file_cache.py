@@ -47,6 +47,7 @@ from hexhub.mirror.cache.policies import (
     PEER_MAX_AGE,
     CachePolicy,
     CacheResult,
+    Confirmation,
     Removed,
 )
 from hexhub.mirror.cache.rejections import Rejections
@@ -143,7 +144,7 @@ class FileCache:
         *,
         newer_than: datetime | None = None,
         patient: bool = False,
-        listed: ValidatedFile | None = None,
+        listed: Confirmation | None = None,
     ) -> CacheResult:
         """Return a file, fetching it if needed.
 
@@ -172,6 +173,12 @@ class FileCache:
     async def read_ahead(self, path: str, policy: CachePolicy) -> CachedFile:
         """Download a missing file on this node, or join its fetch. Raises like `get`."""
         return await shield(self._start_fetch(path, policy, FETCHES_MAX // 2, None).outcome)
+
+    async def download_apart(self, path: str, policy: CachePolicy) -> CachedFile:
+        """Revalidate a file on this node, in a fetch that no request joins. Raises like `get`."""
+        outcome: asyncio.Future[CachedFile] = asyncio.get_running_loop().create_future()
+        await self._run(path, policy, outcome, None)
+        return outcome.result()
 
     async def refresh(
         self,
@@ -234,7 +241,7 @@ class FileCache:
         newer_than: datetime | None = None,
         *,
         patient: bool,
-        listed: ValidatedFile | None = None,
+        listed: Confirmation | None = None,
     ) -> CacheResult:
         """Like `get`, without recording a use."""
         row = self._index.get(path)
@@ -254,6 +261,8 @@ class FileCache:
             return await self.revalidate(row, policy, peer_max_age=max_age)
         if listed is not None and listed.row.checksum == row.checksum:
             age = min(age, max(timedelta(), self.now() - listed.checked_at))
+            if listed.held_until is not None:
+                return CacheResult(row, "hit", age, fresh_for=listed.held_until - self.now())
             return CacheResult(row, "hit", age, listed=True)
         if policy.fresh is None or age < policy.fresh:
             return CacheResult(row, "hit", age, fresh_for=policy.fresh and policy.fresh - age)
@@ -388,9 +397,10 @@ class FileCache:
             self.rejections.end(row, checked_at)
             self.signature_failures.end(path, checked_at)
             self.failures.end(path)
-            self.freshness.validations.put(path, Validation(row.checksum, checked_at))
+            if not policy.is_fill:  # the new row has this time
+                self.freshness.validations.put(path, Validation(row.checksum, checked_at))
             self.freshness.record_headers(row, peer_file.headers if peer_file else None)
-            self.running.by_path.pop(path, None)
+            self.running.end(path, outcome)
             outcome.set_result(row)
 
         old = None
@@ -413,7 +423,7 @@ class FileCache:
                         raise
             await self.storer.adopt(peer_file, policy, partial(settle, peer_file=peer_file))
         except asyncio.CancelledError:
-            self.running.by_path.pop(path, None)
+            self.running.end(path, outcome)
             outcome.cancel()
             raise
         except Exception as error:
@@ -422,7 +432,7 @@ class FileCache:
                     "failed to cache upstream file", path=path, reason=str(error)
                 )
                 return
-            self.running.by_path.pop(path, None)
+            self.running.end(path, outcome)
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
             if isinstance(error, NotFound) and old is not None and policy.removed is not None:

@@ -65,10 +65,11 @@ class Freshness:
         """Remember a new ETag for unchanged content, which is not worth a replicated write."""
         self._etags[row.path] = (row.checksum, etag)
 
-    async def save(self) -> None:
+    async def save(self, *, if_due: bool = False) -> None:
         """Save the validation times and the headers for the next start."""
-        await self.validations.save()
-        await self.headers.save()
+        for records in (self.validations, self.headers):
+            if records.is_save_due or not if_due:
+                await records.save()
 
 
 def headers_path(path: str) -> str:

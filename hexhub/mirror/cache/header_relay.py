@@ -13,11 +13,11 @@ from datetime import datetime, timedelta
 
 from hexhub.formats.repository.resource_path import KEY_LISTS, SIGNING_KEYS
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
-from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.local_records import ReceivedHeaders
-from hexhub.mirror.cache.policies import CachePolicy, CacheResult
+from hexhub.mirror.cache.policies import CachePolicy, CacheResult, Confirmation
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 
@@ -29,15 +29,21 @@ PEER_WAIT_S = 1.0
 
 class HeaderRelay:
     def __init__(
-        self, upstream: Upstream, index: CacheIndex, cache: FileCache, coordinator: Coordinator
+        self,
+        upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
+        coordinator: Coordinator,
+        mode: CompleteMode,
     ) -> None:
+        self._mode = mode
         self._coordinator = coordinator
         self._index = index
         self._upstream = upstream
         self._cache = cache
 
     async def get(
-        self, path: str, policy: CachePolicy, listed: ValidatedFile | None = None
+        self, path: str, policy: CachePolicy, listed: Confirmation | None = None
     ) -> CacheResult:
         """Like `FileCache.get`, with the latest headers. In an outage, they may have expired."""
         cache, row = self._cache, self._index.get(path)
@@ -45,6 +51,9 @@ class HeaderRelay:
             policy = replace(policy, is_urgent=True)  # a client may reject the cached copy
         copy = await cache.find(path, policy, patient=not policy.stale, listed=listed)
         if copy.state == "hit" and cache.freshness.headers.get(copy.row) is None:
+            if listed and self._mode.is_active and not self._sends_headers():
+                cache.record_use(copy, policy)
+                return copy
             await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
             copy = await self._renew(copy, policy)
@@ -54,6 +63,12 @@ class HeaderRelay:
             return copy
         deadline = None if copy.failed else received.at + RENEW_AFTER
         return replace(copy, headers=received.fields, deadline=deadline)
+
+    def _sends_headers(self) -> bool:
+        """Only one member has downloaded a complete mirror's entries, but each polls the lists."""
+        versions = self._index.get("versions")
+        received = self._cache.freshness.headers.get(versions) if versions else None
+        return received is None or self._expires(received)
 
     def _is_due(self, row: CachedFile) -> bool:
         received = self._cache.freshness.headers.get(row)

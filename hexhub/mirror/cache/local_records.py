@@ -20,7 +20,10 @@ import structlog
 from hexhub.mirror.client.response_info import Headers
 from hexhub.schema import CachedFile
 
-FILES_MAX = 20_000
+FILES_MAX = 50_000
+"""More than hex.pm has packages."""
+SAVED_PER_S = 40
+"""The file is rewritten whole, so a large one is saved less often."""
 
 
 class Validation(msgspec.Struct, frozen=True, array_like=True):
@@ -50,6 +53,7 @@ class _LocalRecords(Generic[R]):
         self._records: dict[str, R] = {}
         self._restored: set[str] = set()
         self._is_saved = True
+        self._saved_at = now()
         self._writing = threading.Lock()
         with suppress(OSError, ValueError, msgspec.DecodeError):
             url, records = self._decoder.decode(file.read_bytes())
@@ -80,11 +84,18 @@ class _LocalRecords(Generic[R]):
         if path.startswith(self.saved_prefix):
             self._is_saved = False
 
+    @property
+    def is_save_due(self) -> bool:
+        """Whether a periodic save is worth its cost."""
+        return (
+            abs(self._now() - self._saved_at).total_seconds() >= len(self._records) // SAVED_PER_S
+        )
+
     async def save(self) -> None:
         """Write the file if a record has changed. A failure is only logged."""
         if self._is_saved:
             return
-        self._is_saved = True
+        self._is_saved, self._saved_at = True, self._now()
         try:
             await asyncio.to_thread(self._write, dict(self._records))
         except OSError as error:

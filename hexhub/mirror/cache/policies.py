@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
@@ -78,6 +78,20 @@ class CachePolicy:
     """Whether the complete mirror fetches the file. It then also has `is_read_ahead`."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
+
+    def as_fill(self) -> CachePolicy:
+        """Return this policy for a download of the complete mirror."""
+        return replace(self, is_read_ahead=True, is_fill=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Confirmation:
+    """A cached entry that the signed lists confirmed at `checked_at`."""
+
+    row: CachedFile
+    checked_at: datetime
+    held_until: datetime | None = None
+    """Set if the lists have new releases, whose tarballs are being stored first."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,6 +39,11 @@ class RunningFetches:
         """Whether a file is being downloaded or revalidated."""
         return path in self.by_path
 
+    def end(self, path: str, outcome: asyncio.Future[CachedFile]) -> None:
+        """Remove the fetch with this outcome, if requests could join it."""
+        if (fetch := self.by_path.get(path)) is not None and fetch.outcome is outcome:
+            del self.by_path[path]
+
     def progress_of(self, path: str) -> Progress | None:
         """Return the progress of an archive that is being fetched."""
         fetch = self.by_path.get(path)

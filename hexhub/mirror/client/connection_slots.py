@@ -8,15 +8,18 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Literal, TypeAlias, get_args
 
-Lane: TypeAlias = Literal["urgent", "small archive", "archive", "background", "read-ahead"]
+Lane: TypeAlias = Literal["urgent", "small archive", "archive", "background", "read-ahead", "fill"]
 """In the order of admission."""
+FILL_MAX = 6
+"""One member fills. With a poll and a revalidation, the cluster then has eight connections."""
 
 
 class ConnectionSlots:
     """Urgent requests are admitted first, and each other lane leaves a quarter of the slots free.
 
     Otherwise, a miss would wait for a slow revalidation or archive before its own request starts.
-    Read-ahead waits while half of all slots are in use.
+    Read-ahead and the fill wait while half of all slots are in use. The fill also shrinks to one
+    connection while a client may be waiting for the upstream.
     """
 
     def __init__(self, limit: int) -> None:
@@ -33,6 +36,9 @@ class ConnectionSlots:
         """Return a lane's limit. Small archives use their own only if the other one is full."""
         if lane == "small archive":
             return self._limit // 8
+        if lane == "fill":
+            is_awaited = any(self._held[each] for each in ("urgent", "small archive", "archive"))
+            return 1 if is_awaited else max(1, FILL_MAX - self._held["read-ahead"])
         return self._limit if lane == "urgent" else max(1, self._limit * 3 // 4)
 
     def is_full(self, lane: Lane) -> bool:
@@ -56,8 +62,10 @@ class ConnectionSlots:
 
     def _admit(self) -> None:
         for lane, queue in self._queues.items():
+            if not queue:
+                continue
             limit = self.size(lane)
-            total = max(1, self._limit // 2) if lane == "read-ahead" else self._limit
+            total = max(1, self._limit // 2) if lane in ("read-ahead", "fill") else self._limit
             while queue and self._held[lane] < limit and sum(self._held.values()) < total:
                 admitted = queue.popleft()
                 if not admitted.done():

@@ -46,6 +46,12 @@ class HubDetection:
         """Whether the upstream is a hub, or has not yet proved otherwise."""
         return self._result is not False
 
+    @property
+    def is_hub_or_relay(self) -> bool:
+        """Like `is_hub`, but also for a hub's transparent mirror."""
+        upstream = self._upstream
+        return self.is_hub or upstream.has_sent_hub_header or upstream.has_sent_relay_header
+
     async def update(self) -> None:
         """Request the key. After an undecided attempt, wait until the upstream serves a file."""
         if self._may_be_hub and self._upstream.has_sent_hub_header:  # this outweighs the key

@@ -67,6 +67,11 @@ class TimeLimits:
         return self.is_receiving or self.members_archives.idle_s < self._stall_s
 
     @property
+    def is_client_slow(self) -> bool:
+        """Whether a slow archive that a client has requested is arriving on any voter."""
+        return self._awaited_archives.idle_s < self._stall_s
+
+    @property
     def _stall_s(self) -> float:
         return min(STALL_S, self._settings().timeout_s)
 
@@ -126,7 +131,7 @@ class TimeLimits:
         def count(size: int) -> None:
             nonlocal received
             received += size
-            if is_slow and not archive.is_awaited and self._awaited_archives.idle_s < self._stall_s:
+            if is_slow and not archive.is_awaited and self.is_client_slow:
                 raise Preempted(received)
             any_byte.advance()
             if own.count(size):

@@ -155,22 +155,22 @@ class Upstream:
         """Whether a site's latest requests took more than half of `wait_s`."""
         return self._latencies[site].slow
 
-    @property
-    def read_ahead_obstacle(self) -> str | None:
-        """Why the upstream or the link cannot take requests that no client awaits."""
+    def background_obstacle(self, *, may_fill_link: bool = False) -> str | None:
+        """Return why the upstream or the link cannot take requests that no client awaits."""
         if self.settings.offline:
             return "the mirror is offline or paused"
         if self._clock.monotonic() < self._read_ahead_resumes_at:
             return "the upstream returned 429 in the last hour"
         if self.circuit.state != "closed" or self._read_ahead_circuit.state == "open":
             return "requests to the upstream fail"
-        if self.is_slow("repo") or self.limits.is_link_busy:
+        is_busy = self.limits.is_client_slow if may_fill_link else self.limits.is_link_busy
+        if self.is_slow("repo") or is_busy:
             return "the upstream or its link is slow"
         return None
 
-    def spare_connection(self) -> AbstractAsyncContextManager[None]:
+    def spare_connection(self, lane: Lane = "read-ahead") -> AbstractAsyncContextManager[None]:
         """Hold a connection for read-ahead. Its fetch starts afterwards, so no client joins a queue."""
-        return self._slots.hold("read-ahead")
+        return self._slots.hold(lane)
 
     def pause_read_ahead(self) -> None:
         """React to a 429 for this node or another member."""

@@ -14,32 +14,30 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 
+from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.errors import HubError
 from hexhub.formats.repository.resolution import ANY
 from hexhub.mirror.background.allowance import Allowance
+from hexhub.mirror.background.expiry import UNUSED_AFTER, Expiry
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.read_ahead.steps import Outcome, Steps
 from hexhub.mirror.read_ahead.walk import Walk
-from hexhub.mirror.registry.list_poller import PACKAGES, POLL_EVERY_S, is_recently_used
+from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, POLL_EVERY_S
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.runtime.task_runner import Task, for_each
 from hexhub.schema import CachedFile
 
-UNUSED_AFTER = timedelta(days=90)
 REPEAT_AFTER = timedelta(days=1)
 RETRY_MIN = timedelta(seconds=25)
 POSTPONED_MAX = timedelta(minutes=5)
 FAILED_MAX = timedelta(hours=6)
 """The longest delays before an incomplete walk is repeated."""
-REMOVAL_GRACE = timedelta(seconds=25)
-"""Another member may have served a tarball just before its removal."""
 CONCURRENCY = 4
 CLIENT_WALKS_MAX = 200
-BATCH_ROWS = 50
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +62,7 @@ class ReadAhead:
         allowance: Allowance,
         steps: Steps,
         coordinator: Coordinator,
+        expiry: Expiry,
     ) -> None:
         self._index = index
         self._cache = cache
@@ -73,10 +72,10 @@ class ReadAhead:
         self._rules = rules
         self.allowance = allowance
         self.steps = steps
+        self._expiry = expiry
         self._coordinator = coordinator
         self.client_walks: dict[str, asyncio.Task[None]] = {}
         self._finished: dict[str, _Finished] = {}
-        self._expired_at: datetime | None = None
 
     def follow(self, name: str, *, with_tarballs: bool) -> None:
         """Start a walk from an entry that a client has requested for the first time."""
@@ -95,27 +94,23 @@ class ReadAhead:
         """Walk from the changed packages that are in use, and delete unneeded files."""
         if not self._coordinator.is_refresher():
             return
-        now = self._now()
-        self._delete_removed()
+        self._expiry.delete_removed()
         if self._index.is_offline():
             return
-        is_expiry_due = self._expired_at is None or abs(now - self._expired_at) >= REPEAT_AFTER
+        is_expiry_due = await self._expiry.is_due()
         paths = await self._used_entries() if self.allowance.is_enabled else []
         self._finished = {path: self._finished[path] for path in paths if path in self._finished}
         await for_each(paths, partial(self._follow_change, must_select=is_expiry_due), CONCURRENCY)
-        if is_expiry_due and not self._index.is_offline():
-            await self._delete_expired()
-            self._expired_at = now
+        if is_expiry_due:
+            await self._expiry.run(
+                {path for each in self._finished.values() for path in each.selected}
+            )
 
     async def _used_entries(self) -> list[str]:
         has_cooldown = any(each.kind == "cooldown" for each in self._verdicts.rules.rules)
-        return [
-            row.path
-            async for rows in self._index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001)
-            for row in rows
-            if (has_cooldown or not row.is_first_copy)
-            and is_recently_used(self._index, row.path, self._now())
-        ]
+        used = await self._index.used_since(PACKAGES, self._now() - IDLE_AFTER)
+        rows = await time_slices.gather(map(self._index.get_any, used))
+        return [row.path for row in rows if row and (has_cooldown or not row.is_first_copy)]
 
     async def _follow_change(self, path: str, *, must_select: bool) -> None:
         """With `must_select`, walk through the cached files even if no download is possible."""
@@ -167,27 +162,6 @@ class ReadAhead:
             if used_at >= since:
                 found |= {f"~> {version}", "~> " + ".".join(version.split(".")[:2])}
         return sorted(found)
-
-    def _delete_removed(self) -> None:
-        for row in filter(None, map(self._index.get_any, list(self._index.removed))):
-            if row.removed_at is not None and self._now() - row.removed_at >= REMOVAL_GRACE:
-                self._index.drop_unrequested(row)
-
-    async def _delete_expired(self) -> None:
-        selected = {path for each in self._finished.values() for path in each.selected}
-        for prefix in ("tarballs/", PACKAGES):
-            async for rows in self._index.batches(prefix):
-                for row in rows:
-                    if row.path not in selected and self._has_expired(row):
-                        self._index.drop_unrequested(row)
-                await self._index.commit(row.path for row in rows if row.read_ahead_at)
-
-    def _has_expired(self, row: CachedFile) -> bool:
-        if row.read_ahead_at is None or self._now() - row.read_ahead_at < UNUSED_AFTER:
-            return False
-        # Only an entry reveals the removal of its tarballs.
-        is_entry = row.path.startswith(PACKAGES)
-        return not (is_entry and self._index.all_tarballs(row.path.removeprefix(PACKAGES)))
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""

@@ -4,10 +4,10 @@ Every node polls, but through `FetchCoordinator`, so one member sends the reques
 No leader or quorum is needed. Each node verifies the lists and compares packages itself. When the
 lists stop arriving or are rejected, they expire, and packages are revalidated on use again.
 
-The lists confirm a package for less than an hour, and it stays in the response cache while polls
-succeed. Each poll invalidates the packages whose entries changed or reached that age, then stores
-its time in a shared word that extends the remaining responses. If polling stops, they expire in
-every process.
+The lists confirm a package for less than an hour, or without a limit in a complete mirror. It stays
+in the response cache while polls succeed. Each poll invalidates the packages whose entries changed
+or reached that age, then stores its time in a shared word that extends the remaining responses. If
+polling stops, they expire in every process.
 """
 
 from __future__ import annotations
@@ -22,8 +22,9 @@ from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
+from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import Confirmation
 from hexhub.mirror.signatures import list_agreement
 from hexhub.mirror.signatures.list_agreement import Agreement
 from hexhub.mirror.signatures.signed_lists import SignedLists
@@ -44,6 +45,8 @@ which an upstream change must take effect."""
 CONFIRMS_FOR = timedelta(minutes=58)
 """How long after its own validation the lists confirm a package. hex.pm does not rebuild them for a
 retirement. With `CURRENT_FOR`, this keeps the delay of any change below an hour."""
+HELD_FOR = timedelta(seconds=55)
+"""The longest delay of a new release in a complete mirror. It ends before the second next poll."""
 IDLE_AFTER = timedelta(days=7)
 NO_LISTS_FOR = timedelta(minutes=10)
 """The pause after an upstream returned 404 for a list that it never served."""
@@ -61,8 +64,14 @@ def is_recently_used(index: CacheIndex, path: str, now: datetime) -> bool:
 
 class ListPoller:
     def __init__(
-        self, upstream: Upstream, index: CacheIndex, cache: FileCache, files: VerifiedFiles
+        self,
+        upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
+        files: VerifiedFiles,
+        mode: CompleteMode,
     ) -> None:
+        self._mode = mode
         self._index = index
         self._cache = cache
         self._upstream = upstream
@@ -72,6 +81,7 @@ class ListPoller:
         self._agreements: LRUCache[str, tuple[int, Agreement]] = LRUCache(AGREEMENTS_MAX)
         self._confirmed: dict[str, datetime] = {}
         """The validation time behind each package's oldest response that polls may still renew."""
+        self._held_since: LRUCache[tuple[str, bytes], datetime] = LRUCache(AGREEMENTS_MAX)
         self._served: set[str] = set()
         self._used_at: datetime | None = None
         self._paused_until: datetime | None = None
@@ -109,48 +119,73 @@ class ListPoller:
         polled = self._polled
         return polled is not None and timedelta() <= self._now() - polled.as_of < CURRENT_FOR
 
-    async def confirmation(self, path: str) -> ValidatedFile | None:
+    async def confirmation(self, path: str) -> Confirmation | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._index.get(path) if self.is_current else None
-        if row is None or self._cache.freshness.age(row) >= CONFIRMS_FOR:
+        if row is None or (
+            self._cache.freshness.age(row) >= CONFIRMS_FOR and not self._mode.is_active
+        ):
             return None
-        agreement = await self.agreement(row, remember=True)
-        checked_at = self._cache.freshness.checked_at(row)
-        if agreement is None or not agreement.confirms(checked_at):
+        if (agreement := await self.agreement(row, remember=True)) is None:
             return None
-        self._confirmed.setdefault(path, checked_at)
         assert self._polled is not None
-        return ValidatedFile(row, self._polled.as_of)
+        checked_at = self._cache.freshness.checked_at(row)
+        if agreement.confirms(checked_at):
+            self._confirmed.setdefault(path, checked_at)
+            return Confirmation(row, self._polled.as_of)
+        is_settled = (
+            agreement.rest_settled_at is not None and checked_at >= agreement.rest_settled_at
+        )
+        until = self.held_until(row, agreement)
+        return Confirmation(row, self._polled.as_of, until) if until and is_settled else None
+
+    def held_until(self, row: CachedFile, agreement: Agreement | None) -> datetime | None:
+        """Return until when the complete mirror may store new tarballs before their entry."""
+        if agreement is None or not agreement.only_lacks_releases or not self._mode.is_active:
+            return None
+        now = self._now()
+        # A further release does not extend the hold of the same copy.
+        since = self._held_since.setdefault((row.path, row.checksum), now)
+        return since + HELD_FOR if since <= now < since + HELD_FOR else None
 
     async def agreement(self, row: CachedFile, *, remember: bool = False) -> Agreement | None:
         """Compare a cached package with the lists; None if it is unreadable or they have expired.
 
-        With `remember`, the decoded package stays in memory for the caller.
+        With `remember`, a package that had to be decoded stays in memory for the caller.
         """
-        name = row.path.removeprefix(PACKAGES)
-        known = self._agreements.get(name)
-        if known is not None and known[0] == self._fingerprint(name, row):
-            return known[1] if self.is_current else None
-        try:
-            package = await self._files.read_package(row, remember=remember)
-        except HubError:
-            return None
-        polled = self._polled  # read after the wait, during which a poll may have finished
+        name, polled = row.path.removeprefix(PACKAGES), self._polled
         if polled is None or not self.is_current:
             return None
+        fingerprint = hash((row.checksum, polled.names.get(name), polled.versions.get(name)))
+        if (known := self._agreements.get(name)) is not None and known[0] == fingerprint:
+            return known[1]
         try:
             listed = polled.package(name)
-            agreement = list_agreement.compare(
-                package, listed, row.fetched_at, is_hexpm=self._files.trust.has_hexpm_key
-            )
         except BadUpstreamResponse:
-            agreement = list_agreement.DIFFERS
-        self._agreements[name] = (self._fingerprint(name, row), agreement)
-        return agreement
+            listed = None
+        is_hexpm = self._files.trust.has_hexpm_key
+        found = list_agreement.compare_summary(
+            row.summary, listed, row.fetched_at, is_hexpm=is_hexpm
+        )
+        if found is None:
+            try:
+                package = await self._files.read_package(row, remember=remember)
+            except HubError:
+                return None
+            if polled is not self._polled or not self.is_current:  # a poll ended during the read
+                return await self.agreement(row, remember=remember)
+            found = list_agreement.compare(package, listed, row.fetched_at, is_hexpm=is_hexpm)
+        self._agreements[name] = (fingerprint, found)
+        return found
 
-    def _fingerprint(self, name: str, row: CachedFile) -> int:
-        assert self._polled is not None
-        return hash((row.checksum, self._polled.names.get(name), self._polled.versions.get(name)))
+    @property
+    def has_no_lists(self) -> bool:
+        """Whether the upstream returned 404 for a list in the last poll."""
+        return self._paused_until is not None
+
+    def poll_soon(self) -> None:
+        """Start a poll, even if no client uses the mirror."""
+        self._first_use.set()
 
     async def poll(self) -> None:
         """Update the lists if the mirror is in use. An upstream failure does not fail the task."""
@@ -187,7 +222,8 @@ class ListPoller:
         if self._paused_until is not None and now < self._paused_until:
             return False
         uses = (self._used_at, self._index.recorded_use(USE_MARKER))
-        self._is_idle = all(used is None or now - used >= IDLE_AFTER for used in uses)
+        is_unused = all(used is None or now - used >= IDLE_AFTER for used in uses)
+        self._is_idle = is_unused and not self._mode.is_enabled
         return not self._is_idle
 
     async def _update(self) -> None:
@@ -198,11 +234,14 @@ class ListPoller:
             changed = await self._files.on_thread(
                 lambda: names.changed_since(old.names) | versions.changed_since(old.versions)
             )
-        self._polled = lists
+        self._polled, self._paused_until = lists, None
         for name in changed:
             self._index.invalidate(entry_path(name))
-        oldest = self._now() - CONFIRMS_FOR
-        for path in [path for path, checked_at in self._confirmed.items() if checked_at <= oldest]:
+        oldest, confirmed = (
+            self._now() - CONFIRMS_FOR,
+            {} if self._mode.is_active else self._confirmed,
+        )
+        for path in [path for path, checked_at in confirmed.items() if checked_at <= oldest]:
             del self._confirmed[path]
             self._index.invalidate(path)
         self.on_confirmed(self._polled.as_of)

@@ -123,7 +123,8 @@ class PackageFacts:
         if any(
             each.version in known.retained and each.version in known.releases for each in changed
         ):
-            structlog.get_logger().warning(
+            log = structlog.get_logger()
+            (log.info if row is not None and row.is_fill else log.warning)(
                 "upstream dropped an advisory or security retirement; retaining it",
                 package=records.name,
             )

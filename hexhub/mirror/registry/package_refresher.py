@@ -1,8 +1,8 @@
 """Revalidates cached packages in the background, so that clients rarely wait for the upstream.
 
-One member refreshes the packages that the polled lists do not confirm. Each node also revalidates
-the recently used packages, because the lists do not show every change. Correctness does not depend
-on this task: a package that the lists do not confirm is revalidated when it is requested.
+One member refreshes the packages that `RefreshSchedule` finds due. Each node also revalidates the
+recently used packages, because the lists do not show every change. A package that the lists do not
+confirm is revalidated when it is requested, even if this task lags.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller, is_recently_used
-from hexhub.mirror.signatures.verification import REVERTIBLE
+from hexhub.mirror.registry.refresh_schedule import RefreshSchedule
 from hexhub.runtime.task_runner import Task, for_each
 from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.registry.verified_files import VerifiedFiles
-    from hexhub.schema import CachedFile
 
 AFTER_USE = timedelta(minutes=10)
 """A used package is revalidated if its last validation is older than this."""
@@ -42,7 +42,6 @@ RETRY_MAX = timedelta(hours=12)
 BATCH_MAX = 200
 """Limit per run on changed packages, on young ones, on just used ones, and on overdue ones."""
 CONCURRENCY = 4
-BATCH_ROWS = 50
 IDLE_RUN_S = 300.0
 
 
@@ -54,12 +53,15 @@ class PackageRefresher:
         files: VerifiedFiles,
         poller: ListPoller,
         coordinator: Coordinator,
+        mode: CompleteMode,
         require_public_name: Callable[[str], None],
     ) -> None:
         self._index = index
         self._cache = cache
         self._files = files
         self._poller = poller
+        self._mode = mode
+        self._schedule = RefreshSchedule(index, cache.freshness, poller, mode)
         self._coordinator = coordinator
         self._require_public_name = require_public_name
         self._retries: dict[str, tuple[datetime, timedelta]] = {}
@@ -79,8 +81,12 @@ class PackageRefresher:
     async def run(self) -> None:
         """Refresh one batch of packages, and write the pending times of use."""
         if self._poller.is_current:
-            if self._coordinator.is_refresher():
-                await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
+            due = await self._schedule.update(
+                self._cache.now(), is_refresher=self._coordinator.is_refresher()
+            )
+            # A complete mirror's fill has most of the cluster's eight connections.
+            concurrency = 1 if self._mode.is_active else CONCURRENCY
+            await for_each(self._ready(due), self._refresh_due, concurrency)
             refresh_young = partial(self._refresh, max_age=WHILE_YOUNG)
             await for_each(await self._young(), refresh_young, CONCURRENCY)
             await for_each(self._used(), partial(self._refresh, max_age=AFTER_USE), CONCURRENCY)
@@ -88,38 +94,29 @@ class PackageRefresher:
         await self._index.flush_uses()
         self.finished.set()
 
-    async def _due(self) -> list[str]:
-        """Return the packages that a revalidation could bring into agreement with the lists."""
-        due = []
-        async for rows in self._index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
-            due += [row.path for row in rows if await self._is_due(row)]
+    def _ready(self, due: dict[str, datetime]) -> list[tuple[str, datetime]]:
+        """The latest come first, so that no change waits behind a backlog of routine checks."""
         self._retries = {path: self._retries[path] for path in due if path in self._retries}
         now = self._cache.now()
-        ready = [path for path in due if path not in self._retries or self._retries[path][0] <= now]
-        return ready[:BATCH_MAX]
-
-    async def _is_due(self, row: CachedFile) -> bool:
-        agreement = await self._poller.agreement(row)
-        if agreement is None:
-            return False
-        if agreement.settled_at is None:
-            return agreement.differs
-        if agreement.confirms(self._cache.freshness.checked_at(row)):
-            return False
-        return agreement.settled_at <= self._cache.now()
+        ready = (
+            (path, at)
+            for path, at in due.items()
+            if path not in self._retries or self._retries[path][0] <= now
+        )
+        return heapq.nlargest(BATCH_MAX, ready, key=lambda each: (each[1], each[0]))
 
     async def _young(self) -> list[str]:
         """Return the recently used packages that the lists cannot confirm yet."""
         index, now, found = self._index, self._cache.now(), []
         if index.upstream != PUBLIC:  # a vendor may meter requests
             return []
-        async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
-            for row in rows:
-                if now - row.fetched_at >= REVERTIBLE or not is_recently_used(index, row.path, now):
-                    continue
-                agreement = await self._poller.agreement(row)
-                if agreement and agreement.is_young(at := self._cache.freshness.checked_at(row)):
-                    found.append((at, row.path))
+        for count, path in enumerate(list(self._schedule.young), 1):
+            if is_recently_used(index, path, now):
+                await self._schedule.examine(path, now)
+                if path in self._schedule.young and (row := index.get(path)):
+                    found.append((self._cache.freshness.checked_at(row), path))
+            if count % BATCH_MAX == 0:
+                await asyncio.sleep(0)
         return [path for _, path in heapq.nsmallest(BATCH_MAX, found)]
 
     async def _overdue(self) -> list[str]:
@@ -128,18 +125,17 @@ class PackageRefresher:
         if self._next_scan is not None and self._next_scan - SCAN_EVERY <= now < self._next_scan:
             return []
         self._attempts = {path: at for path, at in self._attempts.items() if now - at < AFTER_USE}
-        found = []
-        async for rows in index.batches(PACKAGES, BATCH_ROWS, pause_s=0.001):
-            for row in rows:
-                if (
-                    self._cache.freshness.age(row) >= REVALIDATE_AFTER
-                    and row.path not in self._attempts
-                ):
-                    used_at = index.recorded_use(row.path)
-                    if used_at is not None and now - used_at < IDLE_AFTER:
-                        found.append((used_at, row.path))
+        uses, found = await index.used_since(PACKAGES, now - IDLE_AFTER), []
+        for count, path in enumerate(sorted(uses, key=uses.__getitem__, reverse=True), 1):
+            row = None if path in self._attempts else index.get(path)
+            if row is not None and self._cache.freshness.age(row) >= REVALIDATE_AFTER:
+                found.append(path)
+                if len(found) > BATCH_MAX:
+                    break
+            if count % BATCH_MAX == 0:
+                await asyncio.sleep(0)
         self._next_scan = None if len(found) > BATCH_MAX else now + SCAN_EVERY
-        return [path for _, path in heapq.nlargest(BATCH_MAX, found)]
+        return found[:BATCH_MAX]
 
     async def _refresh_overdue(self, path: str) -> None:
         """Another member's validation counts, so a cluster sends no more requests than one node."""
@@ -157,18 +153,21 @@ class PackageRefresher:
                 found.append(row.path)
         return found
 
-    async def _refresh_changed(self, path: str) -> None:
+    async def _refresh_due(self, due: tuple[str, datetime]) -> None:
+        """Another member's validation counts, if the entry was due by then."""
+        (path, at), now = due, self._cache.now()
         last = self._retries.get(path)
         delay = RETRY_MIN if last is None else min(2 * last[1], RETRY_MAX)
-        self._retries[path] = (self._cache.now() + delay, delay)
-        await self._refresh(path)
-        row = self._index.get(path)
-        if row is None or not await self._is_due(row):
+        self._retries[path] = (now + delay, delay)
+        await self._refresh(path, max(PEER_MAX_AGE, now - at))
+        if not await self._schedule.examine(path, self._cache.now()):
             del self._retries[path]
 
     async def _refresh(self, path: str, max_age: timedelta = PEER_MAX_AGE) -> None:
         """A failure leaves the cached copy in place, and is counted like any upstream request."""
-        if not self._poller.is_current or self._index.get(path) is None:
+        if not self._poller.is_current or (row := self._index.get(path)) is None:
+            return
+        if self._mode.is_active and self._poller.held_until(row, await self._poller.agreement(row)):
             return
         with suppress(HubError):
             self._require_public_name(path.removeprefix(PACKAGES))

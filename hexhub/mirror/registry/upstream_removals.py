@@ -281,7 +281,8 @@ class UpstreamRemovals:
             merged = stored_facts.merge(known, record)
             cached = self.mark_files(merged)
             if known is None:
-                structlog.get_logger().warning(
+                entry, log = self._index.get_any(entry_path(record.package)), structlog.get_logger()
+                (log.info if entry is not None and entry.is_fill else log.warning)(
                     "release removed upstream",
                     package=record.package,
                     version=record.version,

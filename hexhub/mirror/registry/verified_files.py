@@ -30,7 +30,7 @@ from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
 from hexhub.mirror.registry.upstream_removals import UpstreamRemovals
-from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures import list_agreement, verification
 from hexhub.mirror.signatures.trust import (
     is_tls_only,
     unverified_payload,
@@ -176,7 +176,9 @@ class VerifiedFiles(SignedFiles):
         if before is None and not admission.tls_only:
             await self.record_earlier_key(new.package.name)
         self._readmit_tarballs(new.package, admission, tarballs)
-        return Verified(admission, legacy_flags.encode(known, new.at))
+        return Verified(
+            admission, legacy_flags.encode(known, new.at), list_agreement.summarize(new.package)
+        )
 
     def _readmit_tarballs(
         self,

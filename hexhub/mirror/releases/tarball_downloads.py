@@ -86,7 +86,7 @@ class TarballDownloads:
         elif cached.admission is None and await self._files.has_entry_of_other_key(name):
             pass  # an earlier release recorded no key, so the entry's key applies
         elif self._index.is_unrequested(cached):
-            return await self._resolve_unrequested(name, version)
+            return await self._resolve_unrequested(name, version, is_fill=cached.is_fill)
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
@@ -99,10 +99,14 @@ class TarballDownloads:
                 return ResolvedRelease(known, version)
         return await self.package_with(name, version)
 
-    async def _resolve_unrequested(self, name: str, version: str) -> ResolvedRelease:
+    async def _resolve_unrequested(
+        self, name: str, version: str, *, is_fill: bool
+    ) -> ResolvedRelease:
         """Polls can miss a removal, as after a restore, and this request would retain the tarball."""
         release = await self.package_with(name, version)
         is_stale = release.entry is not None and release.entry.state == "stale"
+        if is_fill and self._upstream.is_slow("repo"):
+            is_stale = False  # its polls do not pause, and each new dependency would wait
         is_doubtful = is_stale or self._files.removals.is_disputed(release.known, version)
         if is_doubtful and await self._upstream.has_deleted(release.path):
             raise NotFound

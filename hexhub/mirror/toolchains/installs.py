@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 
 from cachetools import LRUCache
 
-from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
@@ -92,17 +92,20 @@ class Installers:
         wanted = await self._digests(match, newer_than)
         if not wanted:
             raise NotFound
+        return self.policy_of(file, wanted), wanted
+
+    def policy_of(self, file: str, wanted: set[str]) -> CachePolicy:
+        """Return the cache policy of a build with these SHA-512 checksums."""
 
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
             body = await self._files.on_thread(fetched.read)
             if hashlib.sha512(body).hexdigest() not in wanted:
                 raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
-        site: Site = "builds" if match["otp"] else "repo"
-        policy = CachePolicy(
+        site: Site = "builds" if "-otp-" in file else "repo"
+        return CachePolicy(
             site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, is_archive=True
         )
-        return policy, wanted
 
     async def _list(
         self, name: str, wanted: str, newer_than: datetime | None = None
@@ -137,10 +140,7 @@ class Installers:
     async def _listed(
         self, build: re.Match[str], newer_than: datetime | None = None
     ) -> list[list[str]]:
-        if build["otp"]:
-            name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
-        else:
-            name = f"{build['program']}-1.x.csv"
+        name = _list_of(build)
         listed = await self._list(name, name, newer_than)
         return _rows(await self._files.read(listed.row))
 
@@ -151,20 +151,78 @@ class Installers:
         """
         if (build := BUILD.fullmatch(file)) is None:
             return []
-        rows, found = await self._listed(build), []
-        for version, _, elixir, *more in reversed(rows):
-            if version == build["version"]:
-                break
-            otp = more[0] if more and build["otp"] else ""
-            suffix = (f"-otp-{otp}" if otp else "") + (build["ending"] or "")
-            fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
-                build["otp"] or ""
-            )
-            if fits or version == rows[-1][0]:
-                found.append(f"{elixir}/{build['program']}-{version}{suffix}")
-            if fits:
-                break
-        return found[-SUCCESSORS_MAX:]
+        return _successors(build, await self._listed(build))
+
+    async def refresh_lists(self) -> None:
+        """Cache the current lists and their signatures. An upstream may lack some of them."""
+        for name in (*NEW_LISTS, *OLD_LISTS):
+            path, (rows, signature) = f"installs/{name}", _list_policies(name)
+            with suppress(HubError):
+                listed = await self._refresh(path, rows, self._cache.now() - HOUR / 2)
+                await self._refresh(f"{path}.signed", signature, listed.fetched_at)
+
+    async def _refresh(self, path: str, policy: CachePolicy, since: datetime) -> CachedFile:
+        if (row := self._index.get(path)) and self._cache.freshness.checked_at(row) >= since:
+            return row
+        return await self._cache.download_apart(path, policy.as_fill())
+
+    async def selectable(self) -> dict[str, set[str]]:
+        """Return the newest builds, and those for the Elixir and OTP versions in use.
+
+        Each path has its listed SHA-512 checksums. This sends no request. Raises Unavailable.
+        """
+        cached = [row async for rows in self._index.batches("installs/") for row in rows]
+        used = (row.path for row in cached if not self._index.is_unrequested(row))
+        builds = list(filter(None, (BUILD.fullmatch(each.partition("/")[2]) for each in used)))
+        found: dict[str, set[str]] = {}
+        for name in (*NEW_LISTS, *OLD_LISTS):
+            listed = self._index.get_any(f"installs/{name}")
+            rows = _rows(await self._files.read(listed)) if listed else []
+            files = [_file(name, row) for row in rows]
+            wanted = {file for file, row in zip(files, rows, strict=True) if row[0] == rows[-1][0]}
+            for build in builds:
+                if _list_of(build) == name:
+                    wanted.update(_successors(build, rows) or [build[0]])
+            for file, row in zip(files, rows, strict=True):
+                if file in wanted and BUILD.fullmatch(file):
+                    found.setdefault(f"installs/{file}", set()).add(row[1].lower())
+        return found
+
+    async def is_current(self, path: str, wanted: set[str]) -> bool:
+        """Whether a build is cached. The upstream rebuilds installers under the same name."""
+        row = self._index.get_any(path)
+        return row is not None and await self._digest(row) in wanted
+
+
+def _successors(build: re.Match[str], rows: list[list[str]]) -> list[str]:
+    found = []
+    for row in reversed(rows):
+        version, _, elixir, *more = row
+        if version == build["version"]:
+            break
+        otp = more[0] if more and build["otp"] else ""
+        fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
+            build["otp"] or ""
+        )
+        if fits or version == rows[-1][0]:
+            found.append(_file(_list_of(build), row))
+        if fits:
+            break
+    return found[-SUCCESSORS_MAX:]
+
+
+def _list_of(build: re.Match[str]) -> str:
+    if build["otp"]:
+        return "hex.csv" if build["program"] == "hex" else "rebar.csv"
+    return f"{build['program']}-1.x.csv"
+
+
+def _file(list_name: str, row: list[str]) -> str:
+    version, _, elixir, *more = row
+    otp = f"-otp-{more[0]}" if more and more[0] and list_name in NEW_LISTS else ""
+    if list_name.startswith("hex"):
+        return f"{elixir}/hex-{version}{otp}.ez"
+    return f"{elixir}/rebar3-{version}{otp}"
 
 
 def is_list(file: str) -> bool:

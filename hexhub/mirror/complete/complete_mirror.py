@@ -1,0 +1,150 @@
+"""The tasks and the status of the complete mirror."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from hexhub.clock import Clock
+from hexhub.domain.operations import complete_mirror
+from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.complete_mode import CompleteMode
+from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.cache.totals import CacheTotals
+from hexhub.mirror.complete.allowance import FillAllowance
+from hexhub.mirror.complete.coverage import Coverage
+from hexhub.mirror.complete.fill import Fill
+from hexhub.mirror.complete.gaps import Cause
+from hexhub.mirror.complete.status import Progress, State, Status
+from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
+from hexhub.mirror.toolchains.installs import Installers
+from hexhub.runtime.task_runner import Task
+
+DEGRADED_AFTER = timedelta(hours=1)
+FAILED_SHARE = 0.001
+"""A public registry has a few broken files, which no operator can repair."""
+INSTALLERS_EVERY = timedelta(hours=1)
+COVERAGE_DEBOUNCE_S = 1.0
+FILL_EVERY_S = 5.0
+"""How soon the fill resumes after a failover or an obstacle."""
+NO_LISTS = "the upstream has no signed names and versions files; turn off the complete mirror"
+
+
+class CompleteMirror:
+    def __init__(
+        self,
+        index: CacheIndex,
+        totals: CacheTotals,
+        mode: CompleteMode,
+        poller: ListPoller,
+        installers: Installers,
+        coverage: Coverage,
+        fill: Fill,
+        allowance: FillAllowance,
+        coordinator: Coordinator,
+        clock: Clock,
+    ) -> None:
+        self._index = index
+        self._totals = totals
+        self._poller = poller
+        self._installers = installers
+        self._fill = fill
+        self._allowance = allowance
+        self._coordinator = coordinator
+        self._now = clock.now
+        self._progress = Progress(clock.now())
+        self._installers_at: datetime | None = None
+        self.mode = mode
+        self.coverage = coverage
+
+    def tasks(self) -> list[Task]:
+        """Return the task of every node, and that of the member which refreshes packages."""
+        return [
+            Task(
+                "mirror_coverage",
+                self.update_coverage,
+                POLL_EVERY_S,
+                initial_delay_s=0,
+                wake=self.coverage.changed,
+                debounce_s=COVERAGE_DEBOUNCE_S,
+            ),
+            Task(
+                "mirror_fill", self.fill, FILL_EVERY_S, wake=self.coverage.has_work, on_copy=False
+            ),
+        ]
+
+    def note_setting(self) -> None:
+        """React to a change of the setting."""
+        self._progress, self._installers_at = Progress(self._now()), None
+        self.coverage.changed.set()
+        self._poller.poll_soon()
+
+    async def update_coverage(self) -> None:
+        """Compare the packages that changed with the lists."""
+        coverage = self.coverage
+        if not self.mode.is_active:
+            coverage.reset()
+            return
+        await coverage.update()
+        if coverage.is_known:
+            stored = coverage.files - coverage.missing.total()
+            self._progress.record(self._now(), stored, coverage.missing[Cause.PENDING])
+
+    async def fill(self) -> None:
+        """Download the missing files, if this member is responsible."""
+        if not self._coordinator.is_refresher():
+            return
+        if not self.mode.is_enabled:
+            await self._fill.delete_records()
+        elif self.mode.is_active and self.coverage.is_known:
+            await self._refresh_installers()
+            self._allowance.quota.used = (await self._totals.read()).quota_bytes
+            await self._fill.run()
+
+    async def _refresh_installers(self) -> None:
+        at, now = self._installers_at, self._now()
+        if (at is None or abs(now - at) >= INSTALLERS_EVERY) and not self._allowance.obstacle:
+            self._installers_at = now
+            await self._installers.refresh_lists()
+
+    async def status(self) -> Status:
+        """Return the state as this node sees it. This scans nothing."""
+        coverage, mode = self.coverage, self.mode
+        if not mode.is_enabled:
+            return Status(state=State.OFF)
+        long_ago = self._now() - DEGRADED_AFTER
+        is_stalled = self._progress.advanced_at < long_ago
+        lacks_lists = self._poller.has_no_lists and self._index.get_any("versions") is None
+        if unmet := mode.unmet_requirement or (NO_LISTS if lacks_lists else None):
+            return Status(state=State.WAITING, reason=unmet, needs_action=True, is_degraded=True)
+        if mode.awaits_upgrade or not coverage.is_known:
+            return Status(state=State.WAITING, reason=self._describe_wait(), is_degraded=is_stalled)
+        with self._index.store.view() as view:
+            stopped = complete_mirror.stop_reason(view)
+        pending, failed, excluded = (coverage.missing[each] for each in Cause)
+        stopped = stopped if pending or failed else None
+        totals = await self._totals.read()
+        mean_size = totals.tarball_bytes // totals.tarball_files if totals.tarball_files else None
+        reason = stopped or self._allowance.obstacle
+        has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
+        return Status(
+            state=State.FILLING if pending or not coverage.complete_at else State.COMPLETE,
+            reason=reason,
+            needs_action=stopped is not None,
+            complete_at=coverage.complete_at,
+            files=coverage.files,
+            stored=coverage.files - pending - failed - excluded,
+            pending=pending,
+            failed=failed,
+            excluded=excluded,
+            remaining_bytes=mean_size * coverage.pending_tarballs if mean_size else None,
+            remaining_seconds=None if reason else self._progress.remaining_seconds(pending),
+            is_degraded=stopped is not None or has_failures or (is_stalled and pending > 0),
+        )
+
+    def _describe_wait(self) -> str:
+        if self.mode.awaits_upgrade:
+            return f"not every member runs {COMPLETE_RELEASE} or later; finish the upgrade"
+        if self._index.get("versions") is None:
+            return self._allowance.obstacle or "the upstream's lists are unavailable"
+        return "the cache is being compared with the upstream's lists"

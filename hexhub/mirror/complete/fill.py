@@ -1,0 +1,162 @@
+"""Works through the queue of incomplete packages on one member, and records the failures."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from hexhub.clock import Clock
+from hexhub.derived import table_scans
+from hexhub.domain.operations import complete_mirror
+from hexhub.mirror.background.downloader import Postponed
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.coordinator import Coordinator
+from hexhub.mirror.complete.allowance import FillAllowance
+from hexhub.mirror.complete.coverage import Coverage, Priority
+from hexhub.mirror.complete.gaps import Cause, Gap
+from hexhub.mirror.complete.package_fill import Attempts, PackageFill
+from hexhub.schema import FillFailure
+
+WORKERS = 24
+"""More than the connections, because each package also waits for its storage write."""
+TURN_FILES = 25
+"""A package with many releases takes several turns, so that a new release never waits long."""
+RETRY_MIN = timedelta(seconds=25)
+RETRY_MAX = timedelta(hours=6)
+FAILURES_MAX = 100
+"""Consecutive new failures of entries or of tarballs, as behind a web filter, pause the fill."""
+FAILURE_PAUSE = timedelta(minutes=10)
+NOT_STORED = "the file could not be stored; check the storage and the log"
+OUTDATED_ENTRY = "the entry lacks a release that the upstream lists"
+
+
+class Fill:
+    def __init__(
+        self,
+        index: CacheIndex,
+        coverage: Coverage,
+        packages: PackageFill,
+        allowance: FillAllowance,
+        coordinator: Coordinator,
+        clock: Clock,
+    ) -> None:
+        self._index = index
+        self._store = index.store
+        self._coverage = coverage
+        self._packages = packages
+        self._allowance = allowance
+        self._coordinator = coordinator
+        self._now = clock.now
+        self._running: set[str] = set()
+        self._is_stopping = False
+        self._failures: Counter[str] = Counter()
+        self._paused: tuple[datetime, str] | None = None
+
+    async def run(self) -> None:
+        """Download until the queue is empty or a limit applies. Raises ClusterError."""
+        if (
+            self._coverage.is_queued
+            and not self._allowance.obstacle
+            and not await self._stop_reason()
+        ):
+            await self._store.barrier()  # the previous member's rows, and no fill without a quorum
+            self._is_stopping = False
+            await self._work()
+        reason = await self._stop_reason() if self._coverage.is_queued else None
+        with self._store.view() as view:
+            recorded = complete_mirror.stop_reason(view)
+        if reason != recorded:
+            await self._store.transact(complete_mirror.set_stop_reason, reason)
+
+    async def _stop_reason(self) -> str | None:
+        if self._paused is not None and abs(self._now() - self._paused[0]) < FAILURE_PAUSE:
+            return self._paused[1]
+        return await self._allowance.lack_of_space()
+
+    async def _work(self) -> None:
+        """Start packages as they are queued, so that one slow download delays no other."""
+        coverage, turns = self._coverage, set[asyncio.Task[None]]()
+        try:
+            while True:
+                coverage.has_work.clear()
+                self._is_stopping |= not self._coordinator.is_refresher()
+                while len(turns) < WORKERS and not self._is_stopping:
+                    if (name := coverage.next_package(self._running)) is None:
+                        break
+                    self._running.add(name)
+                    turns.add(turn := asyncio.create_task(self._turn(name)))
+                    turn.add_done_callback(lambda _: coverage.has_work.set())
+                if not turns:
+                    return
+                await coverage.has_work.wait()
+                for turn in [each for each in turns if each.done()]:
+                    turns.remove(turn)
+                    turn.result()
+        finally:
+            for turn in turns:
+                turn.cancel()
+            await asyncio.gather(*turns, return_exceptions=True)
+            self._running.clear()
+
+    async def _turn(self, name: str) -> None:
+        coverage, attempts = self._coverage, Attempts()
+        found = await coverage.examine(name)
+        gaps = coverage.due(found)
+        if coverage.priority(name, found) is Priority.NEWEST:
+            gaps = [gap for gap in gaps if not gap.version or gap.path == found.newest]
+        for row in found.unlisted:
+            self._index.drop_unrequested(row)
+        try:
+            await self._packages.run(name, gaps[:TURN_FILES], attempts)
+        except Postponed:
+            self._is_stopping = True
+        for path in attempts:
+            await self._index.wait_until_stored(path)
+        found = await coverage.examine(name)
+        failed = self._failures_of(name, found.gaps, attempts)
+        ended = [(name, row.path) for row in found.ended_failures[: complete_mirror.BATCH_MAX]]
+        if failed or ended:
+            await self._store.transact(complete_mirror.update_failures, failed, ended)
+            await coverage.examine(name)
+        elif not attempts and coverage.due(found) == gaps != []:
+            self._is_stopping = True  # never repeat a turn that had no effect without a pause
+        self._running.remove(name)
+
+    def _failures_of(self, name: str, gaps: Sequence[Gap], attempts: Attempts) -> list[FillFailure]:
+        """An attempted file that is still missing has failed, whatever its download reported."""
+        now, failed = self._now(), []
+        missing = {gap.path: gap for gap in gaps if gap.cause is not Cause.EXCLUDED}
+        for path, error in attempts.items():
+            kind = path.partition("/")[0]
+            if (gap := missing.get(path)) is None:
+                del self._failures[kind]
+                continue
+            is_outdated = kind == "packages" and self._index.get(path) is not None
+            reason = error or (OUTDATED_ENTRY if is_outdated else NOT_STORED)
+            since = min(now, gap.failure.since) if gap.failure else now
+            retry_at = now + min(max(now - since, RETRY_MIN), RETRY_MAX)
+            failed.append(
+                FillFailure(package=name, path=path, reason=reason, since=since, retry_at=retry_at)
+            )
+            self._failures[kind] += gap.failure is None
+            if self._failures[kind] >= FAILURES_MAX:
+                del self._failures[kind]
+                self._paused = (
+                    now,
+                    f"{FAILURES_MAX} files in a row failed ({reason}); check the upstream, the proxy and the storage",
+                )
+                self._is_stopping = True
+        return failed[: complete_mirror.BATCH_MAX]
+
+    async def delete_records(self) -> None:
+        """Delete the failures and the stop reason, after the setting was turned off."""
+        async for rows in table_scans.rows(self._store, FillFailure):
+            for start in range(0, len(rows), size := complete_mirror.BATCH_MAX):
+                keys = [(row.package, row.path) for row in rows[start : start + size]]
+                await self._store.transact(complete_mirror.update_failures, (), keys)
+        with self._store.view() as view:
+            reason = complete_mirror.stop_reason(view)
+        if reason is not None:
+            await self._store.transact(complete_mirror.set_stop_reason, None)

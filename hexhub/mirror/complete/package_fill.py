@@ -1,0 +1,182 @@
+"""Downloads the missing files of one package, and reports the ones that failed."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from datetime import timedelta
+from functools import partial
+from typing import TypeAlias
+
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
+from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository.resource_path import entry_path
+from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import Verified
+from hexhub.mirror.client.response_body import Fetched
+from hexhub.mirror.client.time_limits import Preempted
+from hexhub.mirror.client.upstream import AccessDenied
+from hexhub.mirror.complete.gaps import INSTALLERS, Gap
+from hexhub.mirror.registry.list_poller import ListPoller
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.mirror.toolchains.installs import Installers
+from hexhub.runtime.task_runner import describe
+from hexhub.schema import CachedFile, FileAdmission
+
+HELD_COPY_MAX_AGE = timedelta(seconds=5)
+"""An entry that waited longer for its tarballs is requested again, because it may lack an advisory."""
+
+Attempts: TypeAlias = dict[str, str]
+"""The path of each attempted file, and its error; empty if there was none."""
+
+
+class _Outdated(Exception):
+    """A held entry must not be stored any more."""
+
+
+class PackageFill:
+    def __init__(
+        self,
+        index: CacheIndex,
+        cache: FileCache,
+        files: VerifiedFiles,
+        poller: ListPoller,
+        verdicts: UpstreamVerdicts,
+        installers: Installers,
+        downloader: BudgetedDownloader,
+    ) -> None:
+        self._index = index
+        self._cache = cache
+        self._files = files
+        self._poller = poller
+        self._verdicts = verdicts
+        self._installers = installers
+        self._downloader = downloader
+        self._entry_policy = files.package.as_fill()
+        self._tarball_policy = files.tarball.as_fill()
+
+    async def run(self, name: str, gaps: Sequence[Gap], attempts: Attempts) -> None:
+        """Attempt these files. Raises Postponed."""
+        if name == INSTALLERS:
+            for gap in gaps:
+                await _attempt(attempts, gap.path, partial(self._installer, gap.path))
+            return
+        path = entry_path(name)
+        if any(gap.path == path for gap in gaps):
+            await _attempt(attempts, path, partial(self._entry, name, attempts))
+        versions = [gap.version for gap in gaps if gap.version and gap.path not in attempts]
+        if not versions or (row := self._index.get(path)) is None:
+            return
+        try:
+            package = await self._files.read_package(row, remember=False)
+        except HubError as error:
+            attempts |= {gap.path: describe(error) for gap in gaps if gap.path not in attempts}
+            return
+        releases = {each.version: each for each in reversed(package.releases)}
+        for release in filter(None, map(releases.get, versions)):
+            await self._tarball(name, release, row, row.admission, attempts)
+
+    async def _entry(self, name: str, attempts: Attempts) -> None:
+        path = entry_path(name)
+        if (row := self._index.get(path)) is None:
+            await self._downloader.download(name, path, self._entry_policy)
+            return
+        if self._poller.held_until(row, await self._poller.agreement(row)):
+            with suppress(_Outdated):
+                await self._update_after_tarballs(name, attempts)
+                return
+        async with self._downloader.connection(name, self._entry_policy):
+            if (await self._cache.refresh(path, self._files.package)).failed:
+                raise Unavailable("the upstream's current entry is unavailable or was rejected")
+
+    async def _update_after_tarballs(self, name: str, attempts: Attempts) -> None:
+        """Requests do not join this fetch, so it delays neither the gate nor a tarball request."""
+        path, connection = entry_path(name), AsyncExitStack()
+
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified | None:
+            await connection.aclose()  # the tarballs need it
+            received_at, files = self._cache.now(), self._files
+            new, admission = await files.on_thread(partial(files.admit_package, fetched, name))
+            before = await files.previous_entry(old)
+            for release in _added_releases(before.package, new) if before else ():
+                if not await self._tarball(name, release, old, admission, attempts):
+                    raise Unavailable(f"the entry awaits the tarball of {release.version}")
+            await self._index.wait_until_all_stored()
+            current = self._index.get(path)
+            is_replaced = not (old and current and old.checksum == current.checksum)
+            if is_replaced or self._cache.now() - received_at > HELD_COPY_MAX_AGE:
+                raise _Outdated
+            return await files.package.verify(path, fetched, old)
+
+        async with connection:
+            await connection.enter_async_context(
+                self._downloader.connection(name, self._entry_policy)
+            )
+            await self._cache.download_apart(path, replace(self._entry_policy, verify=verify))
+
+    async def _tarball(
+        self,
+        name: str,
+        release: wire.RegistryRelease,
+        entry: CachedFile | None,
+        admission: FileAdmission | None,
+        attempts: Attempts,
+    ) -> bool:
+        """Return whether the tarball is cached or denied. `entry` is the row at the time of `release`."""
+        path = resource_path.tarball_path(name, release.version)
+
+        async def is_allowed() -> bool:
+            rules = self._verdicts.rules
+            return not (rules.rules and rules.applicable(name, release.version).deny)
+
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified | None:
+            current = self._index.get(entry_path(name))
+            is_unchanged = entry and current and entry.checksum == current.checksum
+            if is_unchanged and fetched.checksum == release.outer_checksum:
+                return Verified(admission or self._files.trust.by_signature)
+            if is_unchanged:
+                raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
+            return await self._files.tarball.verify(path, fetched, old)
+
+        async def download() -> None:
+            if resource_path.parse(path) is None:
+                raise BadUpstreamResponse("the version is invalid")
+            policy = replace(self._tarball_policy, verify=verify)
+            await self._downloader.download(name, path, policy, is_allowed)
+
+        return not await is_allowed() or await _attempt(attempts, path, download)
+
+    async def _installer(self, path: str) -> None:
+        if wanted := (await self._installers.selectable()).get(path):
+            policy = self._installers.policy_of(path.removeprefix(INSTALLERS), wanted).as_fill()
+            async with self._downloader.connection("", policy):
+                await self._cache.download_apart(path, policy)
+
+
+def _added_releases(
+    old: wire.RegistryPackage, new: wire.RegistryPackage
+) -> list[wire.RegistryRelease]:
+    """Return nothing if the entry has any other change, which must not be delayed."""
+    releases = {each.version: each for each in new.releases}
+    if new.advisories != old.advisories or any(
+        releases.pop(each.version, None) != each for each in old.releases
+    ):
+        return []
+    return list(releases.values())
+
+
+async def _attempt(attempts: Attempts, path: str, download: Callable[[], Awaitable[None]]) -> bool:
+    try:
+        await download()
+        attempts[path] = ""
+    except Preempted:
+        raise Postponed from None
+    except NotFound as error:
+        attempts[path] = f"the upstream returned {403 if isinstance(error, AccessDenied) else 404}"
+    except HubError as error:
+        attempts[path] = describe(error).removeprefix(f"{path}: ")
+    return not attempts[path]

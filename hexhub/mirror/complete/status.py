@@ -1,0 +1,72 @@
+"""The state of the complete mirror, as every interface reports it."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum, auto
+
+RATE_PERIOD = timedelta(minutes=5)
+RATE_PERIOD_MIN = timedelta(seconds=3)
+
+
+class State(StrEnum):
+    """The values appear in JSON and in the metrics."""
+
+    OFF = auto()
+    WAITING = auto()
+    """The setting is on, but the cache has not been compared with the upstream's lists."""
+    FILLING = auto()
+    COMPLETE = auto()
+    """No file is pending. Failed and excluded ones are the exceptions."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """`files` are listed upstream, and each is `stored`, `pending`, `failed` or `excluded`."""
+
+    state: State
+    reason: str | None = None
+    """Why nothing is being downloaded."""
+    needs_action: bool = False
+    """Whether that reason lasts until an operator removes it."""
+    complete_at: datetime | None = None
+    """When the upstream confirmed the latest lists for which no file was pending."""
+    files: int = 0
+    stored: int = 0
+    pending: int = 0
+    failed: int = 0
+    excluded: int = 0
+    remaining_bytes: int | None = None
+    remaining_seconds: int | None = None
+    is_degraded: bool = False
+
+
+class Progress:
+    """Estimates the remaining time from this node's own observations."""
+
+    def __init__(self, now: datetime) -> None:
+        self._samples: deque[tuple[datetime, int]] = deque()
+        self.advanced_at = now
+        """When a file was last stored, or none was pending."""
+
+    def record(self, now: datetime, stored: int, pending: int) -> None:
+        """Add an observation."""
+        samples = self._samples
+        if not pending or (samples and stored > samples[-1][1]):
+            self.advanced_at = now
+        if not pending:
+            samples.clear()
+        samples.append((now, stored))
+        while now - samples[0][0] > RATE_PERIOD:
+            samples.popleft()
+
+    def remaining_seconds(self, pending: int) -> int | None:
+        """Return None until files have arrived for a few seconds."""
+        if not self._samples:
+            return None
+        (began, before), (now, stored) = self._samples[0], self._samples[-1]
+        if now - began < RATE_PERIOD_MIN or stored <= before:
+            return None
+        return round(pending * (now - began).total_seconds() / (stored - before))

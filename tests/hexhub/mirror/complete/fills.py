@@ -1,0 +1,59 @@
+"""Drives the complete mirror of in-process hubs."""
+
+from msgspec.structs import replace
+
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import mirror_settings
+from tests.hexhub.mirror.read_ahead.walks import mirror_of
+from tests.hexhub.mirror.release_checks import settle
+
+RELEASES = {"ash": ["1.0.0", "1.1.0", "2.0.0-rc.1"], "elm": ["1.0.0", "1.1.0"], "oak": ["1.0.0"]}
+FILES = {f"packages/{name}" for name in RELEASES} | {
+    f"tarballs/{name}-{version}.tar" for name, versions in RELEASES.items() for version in versions
+}
+
+
+async def configure(node, **settings):
+    hub = node.hub.hub
+    with hub.store.view() as view:
+        new = replace(mirror_settings.current(view), **settings)
+    await hub.store.transact(mirror_settings.put, OPERATOR, new, hub.now())
+
+
+async def run_tasks(*nodes):
+    """Run each background task of the mirror once, in the order in which they wake each other."""
+    for step in (
+        lambda mirror: mirror.poller.poll(),
+        lambda mirror: mirror.complete.update_coverage(),
+        lambda mirror: mirror.refresher.run(),
+        lambda mirror: mirror.complete.fill(),
+        lambda mirror: mirror.read_ahead.run(),
+        lambda mirror: mirror.complete.update_coverage(),
+    ):
+        for node in nodes:
+            await node.hub.hub.store.barrier()
+            await step(mirror_of(node))
+            await settle(node)
+
+
+async def follow(world, *nodes, **later):
+    await world.advance(**later or {"seconds": 31})
+    await run_tasks(*nodes)
+
+
+def filled(node):
+    return {row.path for row in mirror_of(node).index.all() if row.is_fill}
+
+
+async def status(node):
+    return await mirror_of(node).complete.status()
+
+
+async def exceptions(node):
+    return {gap.path: gap.reason async for _, gap in mirror_of(node).complete.coverage.exceptions()}
+
+
+def downloads(world):
+    """Return the number of requests for each entry and tarball."""
+    requests = world.upstream.requests.items()
+    return {path[1:]: count for path, count in requests if path.startswith(("/packages", "/tar"))}
