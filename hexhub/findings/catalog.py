@@ -156,6 +156,11 @@ SOURCES = (
         Cost.MEMORY,
         Check("mirror", mirror.check_rejected_files, is_per_member=True, since="0.5.0"),
     ),
+    Source(
+        "/mirror/complete",
+        Cost.MEMORY,
+        Check("complete mirror", mirror.check_complete_mirror, if_missing=()),
+    ),
     Source("/mirror/evicted", Cost.TABLES, Check("mirror", mirror.check_prefetches, if_missing=())),
     Source(
         "/sources",

@@ -92,3 +92,17 @@ def check_git(status: dict[str, Any]) -> Iterator[Finding]:
         problem = f"{url} is private or deleted since {day}: the hub serves its last public state"
         remedy = f"if it is private, or no project locks it: hexhub mirror source evict {url}"
         yield Finding("sources", "note", problem, remedy)
+
+
+def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:
+    """Report a complete mirror that stays incomplete. A fill that advances is no finding."""
+    about, message = "complete mirror", status["summary"]
+    if status["is_degraded"]:
+        fix = (
+            "run hexhub mirror complete exceptions, and fix each cause or deny the release"
+            if status["failed"] and not status["reason"]
+            else "fix that cause, then run hexhub mirror complete status --wait"
+        )
+        yield Finding(about, "note", message, fix)
+    elif status["state"] != "off":
+        yield Finding(about, "ok", message)

@@ -8,6 +8,7 @@ from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from hexhub.mirror.complete.status import State, Status
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import OpenUpstream
 
@@ -69,6 +70,7 @@ class MirrorCollector(Collector):
             "1 while cached files are served without waiting, because the upstream is slow.",
             value=float(mirror.upstream.is_slow("repo")),
         )
+        yield from _collect_complete(mirror.complete.status())
 
     def _collect_signature_failures(self) -> Metric:
         family = GaugeMetricFamily(
@@ -97,3 +99,25 @@ class MirrorCollector(Collector):
                 requests.add_metric([upstream.name, result], count)
             circuit.add_metric([upstream.name], float(upstream.circuit.state != "closed"))
         yield from (requests, circuit)
+
+
+def _collect_complete(status: Status) -> Iterator[Metric]:
+    if status.state is State.OFF:
+        return
+    files = GaugeMetricFamily(
+        "hexhub_mirror_complete_files", "Files that the upstream lists, by state.", labels=["state"]
+    )
+    for state in ("stored", "pending", "failed", "excluded"):
+        files.add_metric([state], getattr(status, state))
+    yield files
+    for name, meaning, value in (
+        (
+            "timestamp_seconds",
+            "Time of the latest upstream lists for which no file was pending; 0: none.",
+            status.complete_at.timestamp() if status.complete_at else 0,
+        ),
+        ("remaining_bytes", "Estimated size of the pending files.", status.remaining_bytes),
+        ("remaining_seconds", "Estimated time until no file is pending.", status.remaining_seconds),
+        ("degraded", "1 while the complete mirror stays incomplete.", status.is_degraded),
+    ):
+        yield GaugeMetricFamily(f"hexhub_mirror_complete_{name}", meaning, value=float(value or 0))

@@ -163,6 +163,8 @@ async def change_mirror(site: Site) -> None:
     assert site.count(s.ReleaseFacts)
     exported = {"advisories": [aged.advisory("EXPORTED-1", "jason", fixed="2.0.0")]}
     await site.operator("POST", "/mirror/advisories", exported)
+    for enabled in (True, False):
+        await site.operator("POST", "/mirror/complete", {"enabled": enabled})
     await site.form("/admin/upstream", {"wait": "2000"})
     await site.form("/admin/upstream/test", writes=False)
 

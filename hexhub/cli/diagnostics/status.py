@@ -65,7 +65,11 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
     )
     states = [f"{each.title}." for each in found if each.cause.startswith("upstream")]
     offline = ["The hub is offline."] * upstream["offline"]
-    return " ".join([f"{cached} cached from {upstream['url']}.", *(states or offline)])
+    first = f"{cached} cached from {upstream['url']}."
+    if (complete := stats.get("complete")) and complete["state"] != "off":
+        cached = size(complete["bytes"]) if complete["bytes"] else cached
+        first = f"{cached} cached from {upstream['url']}. Complete mirror: {complete['summary']}."
+    return " ".join([first, *(states or offline)])
 
 
 COMMANDS = (status,)

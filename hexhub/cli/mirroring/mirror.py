@@ -57,7 +57,7 @@ upstream_option = click.option(
 
 
 unrequested_option = click.option(
-    "--unrequested", is_flag=True, help="Include the files that only read-ahead has fetched."
+    "--unrequested", is_flag=True, help="Include the files that no client has requested."
 )
 
 
@@ -518,6 +518,8 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
         lines.append(f"ahead     {format_size(ahead['bytes'])} read ahead{share}")
         if ahead["suspended"]:
             lines.append(f"          suspended: {ahead['suspended']}")
+    if (complete := value.get("complete")) and complete["state"] != "off":
+        lines.append(f"mirror    {complete['summary']}; {format_size(complete['bytes'])} in all")
     show(value, as_json, "\n".join(lines))
 
 

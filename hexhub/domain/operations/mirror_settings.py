@@ -65,8 +65,24 @@ def is_complete(view: View, *, configured: bool) -> bool:
 
     Any member's setting turns it on, or one that lacks it would delete what the others fetch.
     """
-    if (override := current(view).complete) is not None:
-        return override
+    override = current(view).complete
+    return _is_configured_complete(view, configured=configured) if override is None else override
+
+
+def set_complete(
+    tx: Transaction, origin: Origin, now: datetime, *, enabled: bool, configured: bool
+) -> None:
+    """Turn the complete mirror on or off. Off is an override only if a member's setting is on."""
+    is_needed = enabled or _is_configured_complete(tx, configured=configured)
+    put(
+        tx,
+        origin,
+        msgspec.structs.replace(current(tx), complete=enabled if is_needed else None),
+        now,
+    )
+
+
+def _is_configured_complete(view: View, *, configured: bool) -> bool:
     values = (row.values.get(COMPLETE_VARIABLE) for row in view.scan(MemberSettings))
     return configured or any(each and each.text == "true" for each in values)
 

@@ -54,6 +54,7 @@ class CompleteMirror:
         self._now = clock.now
         self._progress = Progress(clock.now())
         self._installers_at: datetime | None = None
+        self._bytes = self._mean_size = 0
         self.mode = mode
         self.coverage = coverage
 
@@ -89,6 +90,9 @@ class CompleteMirror:
         if coverage.is_known:
             stored = coverage.files - coverage.missing.total()
             self._progress.record(self._now(), stored, coverage.missing[Cause.PENDING])
+            totals = await self._totals.read()
+            self._bytes = totals.overall.size
+            self._mean_size = totals.tarball_bytes // max(1, totals.tarball_files)
 
     async def fill(self) -> None:
         """Download the missing files, if this member is responsible."""
@@ -107,7 +111,7 @@ class CompleteMirror:
             self._installers_at = now
             await self._installers.refresh_lists()
 
-    async def status(self) -> Status:
+    def status(self) -> Status:
         """Return the state as this node sees it. This scans nothing."""
         coverage, mode = self.coverage, self.mode
         if not mode.is_enabled:
@@ -123,8 +127,6 @@ class CompleteMirror:
             stopped = complete_mirror.stop_reason(view)
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
         stopped = stopped if pending or failed else None
-        totals = await self._totals.read()
-        mean_size = totals.tarball_bytes // totals.tarball_files if totals.tarball_files else None
         reason = stopped or self._allowance.obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
         return Status(
@@ -134,10 +136,13 @@ class CompleteMirror:
             complete_at=coverage.complete_at,
             files=coverage.files,
             stored=coverage.files - pending - failed - excluded,
+            bytes=self._bytes,
             pending=pending,
             failed=failed,
             excluded=excluded,
-            remaining_bytes=mean_size * coverage.pending_tarballs if mean_size else None,
+            remaining_bytes=self._mean_size * coverage.pending_tarballs
+            if self._mean_size
+            else None,
             remaining_seconds=None if reason else self._progress.remaining_seconds(pending),
             is_degraded=stopped is not None or has_failures or (is_stalled and pending > 0),
         )

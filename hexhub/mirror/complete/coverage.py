@@ -244,8 +244,8 @@ class Coverage:
             each.failed for each in packages if each.failed_since and each.failed_since < time
         )
 
-    async def exceptions(self, after: str = "") -> AsyncIterator[tuple[str, Gap]]:
-        """Yield the failed and excluded files with their packages, by package and then by path."""
+    async def exceptions(self, after: str = "") -> AsyncIterator[Gap]:
+        """Yield the failed and excluded files, by package and then by path."""
         after_name = (
             INSTALLERS
             if after.startswith(INSTALLERS)
@@ -255,5 +255,5 @@ class Coverage:
         for name in sorted(name for name in names if name >= after_name):
             for gap in sorted((await self.examine(name)).gaps, key=lambda gap: gap.path):
                 if gap.cause is not Cause.PENDING and (name, gap.path) > (after_name, after):
-                    yield name, gap
+                    yield gap
             await asyncio.sleep(0)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum, auto
+
+from hexhub.formats.text.remaining_work import describe_remaining
 
 RATE_PERIOD = timedelta(minutes=5)
 RATE_PERIOD_MIN = timedelta(seconds=3)
@@ -35,12 +37,36 @@ class Status:
     """When the upstream confirmed the latest lists for which no file was pending."""
     files: int = 0
     stored: int = 0
+    bytes: int = 0
+    """The size of the whole cache."""
     pending: int = 0
     failed: int = 0
     excluded: int = 0
     remaining_bytes: int | None = None
     remaining_seconds: int | None = None
     is_degraded: bool = False
+
+    def as_json(self) -> dict[str, object]:
+        """Serialize the status for the admin API."""
+        return asdict(self) | {"summary": self.summary}
+
+    @property
+    def summary(self) -> str:
+        """One sentence without its capital letter and period."""
+        if self.state is State.OFF:
+            return "off"
+        if self.state is State.WAITING:
+            return f"not started: {self.reason}"
+        if self.state is State.COMPLETE:
+            text = f"complete as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
+            if count := self.failed + self.excluded:
+                text += f", except {count:,} file{'s' * (count > 1)}"
+        else:
+            text = f"filling, {self.stored:,} of {self.files:,} files"
+            left = describe_remaining(self.remaining_bytes, self.remaining_seconds)
+            text += f", {left}" if left else ""
+            text += f", {self.failed:,} failed" if self.failed else ""
+        return f"{text}; suspended: {self.reason}" if self.reason else text
 
 
 class Progress:

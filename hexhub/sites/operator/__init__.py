@@ -33,6 +33,7 @@ from hexhub.sites.operator.maintenance import (
     trust_store,
 )
 from hexhub.sites.operator.mirroring import (
+    complete_mirror,
     mirror,
     mirror_advisories,
     mirror_transfer,
@@ -75,6 +76,7 @@ SUBJECTS = (
     invitations,
     jobs,
     members,
+    complete_mirror,
     mirror,
     mirror_advisories,
     mirror_transfer,

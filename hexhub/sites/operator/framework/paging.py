@@ -40,11 +40,16 @@ async def table_page(
     store, cursor = call.hub.store, call.query.get("after")
     fields = store.schema.of(record).key[len(prefix) :]
     after = (*prefix, *cursor.split("/")) if cursor else None
-    page, size = _position(call)
-    limit = page * size + 1 if call.route.is_admin_api else None
+    limit = items_needed(call)
     rows = await table_scans.collect_rows(store, record, *prefix, after=after, limit=limit)
     rows = _select_page(call, rows, lambda row: "/".join(getattr(row, name) for name in fields))
     return await time_slices.read(store, rows, serialize)
+
+
+def items_needed(call: Call) -> int | None:
+    """Return how many items decide the requested page and its link; None for all."""
+    page, size = _position(call)
+    return page * size + 1 if call.route.is_admin_api else None
 
 
 def _select_page(call: Call, items: Iterable[T], key: Callable[[T], str] | None) -> list[T]:

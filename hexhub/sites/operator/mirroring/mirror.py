@@ -41,6 +41,10 @@ CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: s
     fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool,
     unrequested: bool}"""
 
+COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: bool,
+    is_degraded: bool, complete_at: time|null, files: int, stored: int, pending: int, failed: int,
+    excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null}"""
+
 EVICTION_BATCH_MAX = 1000
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
@@ -286,7 +290,9 @@ async def list_rejected(hub: Hub) -> object:
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
-    requests: {'*': int}, under_way=in_flight: int}}""",
+    requests: {'*': int}, under_way=in_flight: int}, complete: """
+    + COMPLETE_STATUS
+    + "}",
     query=UPSTREAM,
 )
 async def stats(call: Call) -> object:
@@ -314,6 +320,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         },
         "removed_upstream": mirror.cached.removed_count,
         "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
+        "complete": mirror.complete.status().as_json(),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],

@@ -14,6 +14,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.client.upstream import KEY_COMMAND
+from hexhub.mirror.complete.gaps import Gap
 from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
@@ -35,6 +36,7 @@ FIELDS = (
     ("quota", "Maximum cache size (0 for unlimited)", "HEXHUB_MIRROR_QUOTA"),
 )
 """The name and label of each setting, and the environment variable that it overrides."""
+EXCEPTIONS_MAX = 50
 RESULTS = {
     "ok": "succeeded",
     "not_modified": "unchanged",
@@ -85,8 +87,20 @@ async def _page(
         describe_range=mirror_settings.describe_range,
         errors=errors or {},
         trials=trials,
+        exceptions=await _first_exceptions(hub),
+        is_configured_complete=hub.registry.settings_override.configured.complete,
         trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
+
+
+async def _first_exceptions(hub: Hub) -> list[Gap]:
+    found: list[Gap] = []
+    if hub.mirror is not None:
+        async for gap in hub.mirror.complete.coverage.exceptions():
+            found.append(gap)
+            if len(found) == EXCEPTIONS_MAX:
+                break
+    return found
 
 
 def state(hub: Hub) -> dict[str, Any] | None:
@@ -130,6 +144,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
             if upstream.results.get(name)
         },
         "under_way": hub.mirror.cache.under_way,
+        "complete": hub.mirror.complete.status(),
     }
 
 
@@ -137,8 +152,12 @@ def state(hub: Hub) -> dict[str, Any] | None:
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
+    with call.hub.store.view() as view:  # a form of an earlier release lacks this field
+        complete = mirror_settings.current(view).complete
+    if "complete" in call.body:
+        complete = {"on": True, "off": False}.get(form_text(call, "complete"))
     try:
-        new = mirror_settings.parse_form(fields, paused="paused" in call.body)
+        new = mirror_settings.parse_form(fields, paused="paused" in call.body, complete=complete)
     except Invalid as error:
         return await _page(call, status=422, errors=error.errors, typed=fields)
     await call.hub.store.transact(mirror_settings.put, call.origin, new, call.now)

@@ -46,11 +46,11 @@ def filled(node):
 
 
 async def status(node):
-    return await mirror_of(node).complete.status()
+    return mirror_of(node).complete.status()
 
 
 async def exceptions(node):
-    return {gap.path: gap.reason async for _, gap in mirror_of(node).complete.coverage.exceptions()}
+    return {gap.path: gap.reason async for gap in mirror_of(node).complete.coverage.exceptions()}
 
 
 def downloads(world):

@@ -106,6 +106,7 @@ async def change_mirror(probe):
         await probe.get(path)
         await probe.get(f"/repo{path}")
     for action, body in {
+        "complete": {"enabled": True},
         "lists": None,
         "elixir-docs": None,
         "fetch": {"name": "plug", "version": "1.0.0"},

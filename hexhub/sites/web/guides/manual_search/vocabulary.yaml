@@ -335,9 +335,10 @@ topics:
     cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, offline, prefetch,
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
     firewall, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror, lock file,
-    public packages, full mirror, patched package, faster builds, without internet, purge cache,
+    public packages, patched package, faster builds, without internet, purge cache,
     install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
-    mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+    asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  complete-mirror: full mirror, mirror all of hex.pm, mirror everything, sync all packages
   upstream-signing: Hex 2.8, bad signature, RSA cutoff, trust TLS, emSign
   air-gap: air gap, offline hub, sneakernet, isolated network, export bundle
   allowed-sources: >-
@@ -531,6 +532,7 @@ topics:
   reference/mirror: >-
     custom upstream, another registry, chain, branch office, removed from hex.pm, left-pad,
     bandwidth, verify upstream packages
+  reference/complete-mirror: fill limits, fill states, weekly revalidation
   reference/mirror#cache-expiry-and-retries: >-
     cache expiry, cache lifetime, TTL, upstream timeout, retries, bandwidth, slow upstream
   reference/mirror#slow-downloads: large tarball, slow link, HEX_HTTP_TIMEOUT, download times out

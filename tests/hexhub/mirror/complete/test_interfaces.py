@@ -1,0 +1,70 @@
+"""The commands, pages and metrics of the complete mirror."""
+
+import pytest
+
+from tests.hexhub.browser import Browser
+from tests.hexhub.mirror.complete.fills import FILES, configure, follow, run_tasks, status
+from tests.hexhub.mirror.read_ahead.walks import install, output
+
+pytestmark = pytest.mark.extended
+PASSWORD = "a long test passphrase"
+BAD = "tarballs/ash-1.1.0.tar"
+
+
+async def administrator(node):
+    await node.hub.user("root", admin=True, password=PASSWORD)
+    browser = Browser(node.hub)
+    await browser.sign_in("root", PASSWORD)
+    return browser
+
+
+async def test_every_interface_reports_the_state_and_the_exceptions(world):
+    node = await world.start("hub")
+    world.upstream.statuses[f"/{BAD}"] = 404
+    assert (await node("mirror", "complete", "status", "--wait")).code == 1
+    assert "not started" in (await node("mirror", "complete", "on")).out
+    await run_tasks(node)
+    summary = f"complete as of {(await status(node)).complete_at:%Y-%m-%d %H:%M} UTC, except 1 file"
+    for command in ("status", "mirror stats", "mirror complete status --wait"):
+        done = await node(*command.split())
+        assert (done.code, summary in done.out) == (0, True), done
+    (exception,) = await output(node, "complete", "exceptions")
+    assert (exception["path"], exception["reason"]) == (BAD, "the upstream returned 404")
+    browser = await administrator(node)
+    assert summary in (await browser.get("/admin")).text
+    assert BAD in (await browser.get("/admin/upstream")).text
+    metrics = (await node.hub.nobody.get("/metrics")).body.decode()
+    assert f'hexhub_mirror_complete_files{{state="stored"}} {len(FILES) - 1}.0' in metrics
+
+
+async def test_a_stopped_fill_is_a_degradation_and_ends_the_wait(world):
+    node = await world.start("hub")
+    await install(node, "oak-1.0.0")
+    await configure(node, complete=True, quota=1)
+    await follow(world, node)
+    done = await node("mirror", "complete", "status", "--wait")
+    assert (done.code, "90% of its quota" in done.out) == (1, True)
+    await node("doctor")
+    done = await node("status")
+    assert (done.code, "The complete mirror is incomplete" in done.out) == (0, True)
+
+
+async def test_the_command_overrides_the_variable(world):
+    node = await world.start("hub", mirror_complete="true")
+    assert (await status(node)).state == "waiting"
+    assert (await output(node, "complete", "off"))["state"] == "off"
+
+
+async def test_a_form_without_the_field_leaves_the_setting(world):
+    node = await world.start("hub")
+    browser = await administrator(node)
+    for fields, state in (
+        ({"complete": "on"}, "waiting"),
+        ({}, "waiting"),
+        ({"complete": ""}, "off"),
+    ):
+        without = () if fields else ("complete",)
+        assert (
+            await browser.send("/admin/upstream", "/admin/upstream", *without, **fields)
+        ).status == 200
+        assert (await status(node)).state == state
