@@ -50,7 +50,7 @@ async def test_a_stopped_fill_is_a_degradation_and_ends_the_wait(world):
 
 
 async def test_the_command_overrides_the_variable(world):
-    node = await world.start("hub", mirror_complete="true")
+    node = await world.start("hub", hexhub_mirror_complete="true")
     assert (await status(node)).state == "waiting"
     assert (await output(node, "complete", "off"))["state"] == "off"
 
@@ -66,5 +66,5 @@ async def test_a_form_without_the_field_leaves_the_setting(world):
         without = () if fields else ("complete",)
         assert (
             await browser.send("/admin/upstream", "/admin/upstream", *without, **fields)
-        ).status == 200
+        ).status == 303
         assert (await status(node)).state == state
