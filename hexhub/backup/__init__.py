@@ -8,6 +8,8 @@
     objects/HEX        tarballs and docs by SHA-256; not with `--tables-only`
     manifest.json      SHA-256 and size of every other member (Manifest); written last, so that a
                        truncated archive is detected
+
+No backup has the objects that only the complete mirror needs. A restore deletes their rows.
 """
 
 from __future__ import annotations

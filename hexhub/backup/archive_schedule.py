@@ -134,7 +134,7 @@ class ArchiveSchedule(DirectorySchedule):
 
 def _minimum_size(view: View, damaged: Container[bytes]) -> int:
     """A lower bound for an archive, which stores each intact object once and uncompressed."""
-    sizes = {row.checksum: row.size for row in view.scan(CachedFile)}
+    sizes = {row.checksum: row.size for row in view.scan(CachedFile) if not row.is_fill}
     sizes.update((row.checksum, row.size) for row in view.scan(SourceFile) if not row.evicted)
     for release in view.scan(Release):
         sizes.update(

@@ -50,7 +50,7 @@ class References:
         for table in objects.REFERENCING_TABLES:
             is_hosted = objects.is_hosted(table)
             for row in view.scan(table):
-                for checksum in objects.checksums_of(row):
+                for checksum in objects.required_checksums(row):
                     reference = Reference(checksum, objects.describe(row, checksum), is_hosted)
                     self._file.write(msgspec.json.encode(reference) + b"\n")
         self._file.flush()

@@ -28,9 +28,11 @@ from hexhub.backup import (
     copied_tables,
     read,
     reencryption,
+    restored_fill,
     table_check,
 )
 from hexhub.backup.restored_objects import store_object
+from hexhub.clock import utc_now
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -213,6 +215,7 @@ async def _verify_and_rekey(
             checked = checked.classify(view)
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
+        await restored_fill.discard(node.store, utc_now())
         return node.status().cluster, checked
     finally:
         await node.close()

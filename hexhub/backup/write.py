@@ -111,7 +111,7 @@ async def stream(
 
     def collect_references(view: View) -> None:
         if not tables_only:
-            wanted.update(objects.referenced_checksums(view))
+            wanted.update(objects.referenced_checksums(view, objects.required_checksums))
             required.update(each for _, each in objects.irreplaceable_objects(view))
 
     with ExitStack() as opened:
@@ -213,7 +213,8 @@ def _tables(folder: Path) -> list[Path]:
 
 async def _referenced_objects(source: Source) -> set[bytes]:
     return await table_scans.read_in_thread(
-        source.node.store, lambda view: set(objects.referenced_checksums(view))
+        source.node.store,
+        lambda view: set(objects.referenced_checksums(view, objects.required_checksums)),
     )
 
 

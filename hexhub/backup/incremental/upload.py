@@ -160,7 +160,7 @@ class Uploader:
 
 
 def _join_checksums(rows: Iterable[Record]) -> bytes:
-    return b"".join(checksum for row in rows for checksum in objects.checksums_of(row))
+    return b"".join(checksum for row in rows for checksum in objects.required_checksums(row))
 
 
 def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 from itertools import chain
+from typing import TypeAlias
 
 import msgspec
 
@@ -28,6 +29,8 @@ REFERENCING_TABLES: tuple[type[Record], ...] = (
 """The records that refer to objects."""
 SUPERSEDED_MAX = 256
 """More than one release's uploads between two garbage collections, which delete older objects."""
+Selector: TypeAlias = Callable[[Record | None], tuple[bytes, ...]]
+"""Returns some or all of the checksums that a row references."""
 
 
 def is_hosted(table: type[Record]) -> bool:
@@ -38,7 +41,7 @@ def is_hosted(table: type[Record]) -> bool:
 def is_irreplaceable(record: Record) -> bool:
     """Whether a backup is incomplete without a row's objects, because no upstream has them."""
     if isinstance(record, CachedFile):
-        return record.removed_at is not None
+        return record.removed_at is not None and not record.is_fill
     return is_hosted(type(record))
 
 
@@ -56,6 +59,11 @@ def checksums_of(record: Record | None) -> tuple[bytes, ...]:
     if isinstance(record, SourceRepository):
         return (record.refs, *record.packs, *([record.shallow] if record.shallow else ()))
     return ()
+
+
+def required_checksums(record: Record | None) -> tuple[bytes, ...]:
+    """Like `checksums_of`, without the complete mirror's own files, which it can download again."""
+    return () if isinstance(record, CachedFile) and record.is_fill else checksums_of(record)
 
 
 def erasable_checksums(row: Release | StagedRelease | ExpiredRelease) -> tuple[bytes, ...]:
@@ -97,11 +105,11 @@ def describe(record: Record, checksum: bytes) -> str:
     return f"{release.repository}/{release.package} {release.version} {part}"
 
 
-def referenced_checksums(view: View) -> Iterator[bytes]:
+def referenced_checksums(view: View, of: Selector = checksums_of) -> Iterator[bytes]:
     """Yield the checksum of every referenced object, possibly more than once."""
     for carrier in REFERENCING_TABLES:
         for record in view.scan(carrier):
-            yield from checksums_of(record)
+            yield from of(record)
 
 
 def hosted_checksums(view: View) -> set[bytes]:

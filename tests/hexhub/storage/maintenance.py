@@ -49,7 +49,7 @@ async def publish(hub, name):
     return body
 
 
-async def cache_file(hub, body):
+async def cache_file(hub, body, *, is_fill=False):
     """Store a file and its row, as the mirror does."""
     spooled = hub.hub.files.spool.small(body)
     await hub.hub.storage.keep(spooled)
@@ -59,16 +59,23 @@ async def cache_file(hub, body):
         size=len(body),
         upstream="upstream",
         fetched_at=hub.clock.now(),
+        read_ahead_at=hub.clock.now() if is_fill else None,
+        is_fill=is_fill,
     )
     await hub.hub.store.transact(lambda tx: tx.put(row))
     return body
 
 
-async def run_task(hub, name, **settings):
-    """Run one step of a background task as a serving node configures it."""
+def find_task(hub, name, **settings):
+    """Return a background task as a serving node configures it."""
     loaded = config.load({"UPSTREAM_ENABLED": "false"} | settings, checkout=hub.folder)
     (task,) = (each for each in background_tasks.configured(hub.hub, loaded) if each.name == name)
-    await task.step()
+    return task
+
+
+async def run_task(hub, name, **settings):
+    """Run one step of a background task."""
+    await find_task(hub, name, **settings).step()
 
 
 async def metric(hub, name):
