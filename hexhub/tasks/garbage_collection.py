@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -18,7 +19,7 @@ import structlog
 from cluster import Node
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
-from hexhub.domain.operations import cached_files
+from hexhub.domain.operations import cached_files, complete_mirror
 from hexhub.errors import CannotStart, HubError, Malformed
 from hexhub.formats.repository import envelope, registry_chunks
 from hexhub.mirror.signatures.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
@@ -55,6 +56,12 @@ class Plan:
     def exceeds_limit(self, count: int) -> bool:
         """Whether `count` objects would be too many if they were all the garbage."""
         return count > SMALL_SWEEP and count > SHARE_MAX * (self.stored - len(self.garbage) + count)
+
+    def without(self, checksums: Iterable[bytes]) -> Plan:
+        """Return the plan as if the garbage among these objects were not stored."""
+        exempt = set(checksums)
+        garbage = [each for each in self.garbage if each[0] not in exempt]
+        return replace(self, garbage=garbage, stored=self.stored - len(self.garbage) + len(garbage))
 
 
 class GarbageCollector:
@@ -147,12 +154,15 @@ class GarbageCollector:
                 structlog.get_logger().warning("removed objects are not erased", reason=str(error))
 
     async def _is_explained(self, plan: Plan) -> bool:
-        """Whether a plan is within the safety limit without the objects that releases replaced."""
-        replaced = await table_scans.read_in_thread(
-            self._node.store, lambda view: set(objects.superseded_checksums(view))
+        """Whether a plan is within the safety limit without the discarded and replaced objects."""
+        undiscarded = await table_scans.read_in_thread(
+            self._node.store, lambda view: plan.without(complete_mirror.discarded_checksums(view))
         )
-        garbage = [each for each in plan.garbage if each[0] not in replaced]
-        rest = replace(plan, garbage=garbage, stored=plan.stored - len(plan.garbage) + len(garbage))
+        if not undiscarded.implausible:  # a pure mirror may have discarded every object
+            return True
+        rest = await table_scans.read_in_thread(
+            self._node.store, lambda view: undiscarded.without(objects.superseded_checksums(view))
+        )
         return bool(plan.in_use and not rest.implausible) or await self._is_explained_by_lists(rest)
 
     async def _is_explained_by_lists(self, plan: Plan) -> bool:

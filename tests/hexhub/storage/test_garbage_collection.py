@@ -6,8 +6,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from hexhub.domain.operations import complete_mirror
 from hexhub.formats.repository import envelope, registry
-from hexhub.schema import Release
+from hexhub.schema import CachedFile, Release
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.s3 import S3Storage
 from hexhub.tasks.garbage_collection import GarbageCollector, Plan
@@ -18,6 +19,7 @@ from tests.hexhub.packages import docs, package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
     backdate,
+    cache_file,
     doctor,
     metric,
     path_of,
@@ -213,3 +215,25 @@ async def test_a_sweep_needs_ownership_every_voter_and_for_a_bucket_the_leader(
     collector.ownership.require_exclusive.side_effect = DeletionRefused("another hub owns it")
     with pytest.raises(DeletionRefused):
         await collector.sweep(0)
+
+
+@pytest.mark.parametrize(
+    ("hosted", "others", "deleted"), [(0, 0, 30), (0, 1, 0), (1, 10, 40), (1, 11, 0)]
+)
+async def test_the_safety_limit_exempts_only_the_discarded_fill(hub, hosted, others, deleted):
+    folder, store = hub.folder / "data/storage", hub.hub.store
+    if hosted:
+        await publish(hub, "acorn")
+    for number in range(30):
+        await cache_file(hub, b"filled %d" % number, is_fill=True)
+    for number in range(others):
+        plant(folder, b"other %d" % number)
+    backdate(folder)
+    with store.view() as view:
+        paths = [row.path for row in view.scan(CachedFile)]
+    await store.transact(complete_mirror.discard, paths, hub.clock.now())
+
+    await run_task(hub, "storage_sweep")
+
+    collector = hub.hub.files.collector
+    assert (collector.deleted, collector.halted is None) == (deleted, deleted > 0)
