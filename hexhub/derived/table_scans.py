@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
-from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeAlias, TypeVar
 
 from cluster import Change, Record
 from hexhub.domain.core import objects
@@ -16,11 +16,14 @@ if TYPE_CHECKING:
 R = TypeVar("R", bound=Record)
 T = TypeVar("T")
 P = ParamSpec("P")
+RowKey: TypeAlias = tuple[type[Record], tuple[str, ...]]
 
 TIME_SLICE_S = 0.002
 """Length of a time slice."""
 PAUSE_S = 0.03
 """Pause between the slices of a background scan. Several scans may run concurrently."""
+REREAD_MAX = 500
+"""More rows than this are read again on a thread if they change during a scan."""
 
 
 async def rows(
@@ -91,7 +94,9 @@ async def read_in_thread(
     return await asyncio.to_thread(run)
 
 
-async def referenced_objects(store: Store, *, settle_s: float) -> set[bytes]:
+async def referenced_objects(
+    store: Store, *, settle_s: float, of: objects.Selector = objects.checksums_of
+) -> set[bytes]:
     """Return a superset of the checksums of all objects referenced when this returns.
 
     A reference may move from a row that was not read yet to one that was: rows that changed during
@@ -99,7 +104,7 @@ async def referenced_objects(store: Store, *, settle_s: float) -> set[bytes]:
     become visible a moment before its notification.
     """
     keep: set[bytes] = set()
-    changed: set[tuple[type[Record], tuple[str, ...]]] = set()
+    changed: set[RowKey] = set()
     everything = False
 
     def note(change: Change) -> None:
@@ -109,18 +114,24 @@ async def referenced_objects(store: Store, *, settle_s: float) -> set[bytes]:
         else:
             changed.update(each for each in change.keys if each[0] in objects.REFERENCING_TABLES)
 
+    def reread(view: View, keys: Iterable[RowKey] | None) -> None:
+        if keys is None:
+            keep.update(objects.referenced_checksums(view, of))
+        for record, key in keys or ():
+            keep.update(of(view.get(record, *key)))
+
     end = store.subscribe(note)
     try:
         for carrier in objects.REFERENCING_TABLES:
             async for found in rows(store, carrier):
                 for row in found:
-                    keep.update(objects.checksums_of(row))
+                    keep.update(of(row))
+        while everything or len(changed) > REREAD_MAX:
+            keys, changed, everything = None if everything else changed, set(), False
+            await read_in_thread(store, reread, keys)
         await asyncio.sleep(settle_s)
     finally:
         end()
     with store.view() as view:
-        if everything:
-            return set(objects.referenced_checksums(view))
-        for record, key in changed:
-            keep.update(objects.checksums_of(view.get(record, *key)))
+        reread(view, None if everything else changed)
     return keep

@@ -424,13 +424,18 @@ class LocalStorage:
 
     def _names(self, folder: Path) -> list[tuple[bytes, int, datetime]]:
         found = []
-        for path in folder.glob("*"):
-            if not OBJECT_NAME.fullmatch(path.name):
+        try:
+            # This is cheaper than `glob`, which creates a Path for each file.
+            entries = list(os.scandir(folder)) if folder.is_dir() else []
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            return []
+        for entry in entries:
+            if not OBJECT_NAME.fullmatch(entry.name):
                 continue
             with suppress(FileNotFoundError):  # deleted since the directory was listed
-                state = path.stat()
+                state = entry.stat()
                 moment = datetime.fromtimestamp(state.st_mtime, UTC)
-                found.append((bytes.fromhex(path.name), state.st_size, moment))
+                found.append((bytes.fromhex(entry.name), state.st_size, moment))
         return found
 
     async def is_empty(self) -> bool:
