@@ -283,7 +283,11 @@ async def open_hub(
                 unpacking=files.unpacking,
                 collector=GarbageCollector(node, files.storage, ownership, clock.timings),
                 integrity=StorageIntegrity(
-                    node, files.storage, partial(refetch, upstreams, sources), now
+                    node,
+                    files.storage,
+                    partial(refetch, upstreams, sources),
+                    now,
+                    is_offline=config.offline,
                 ),
                 migration=migration,
             ),

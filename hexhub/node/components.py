@@ -253,8 +253,8 @@ def create_backfill(
         storage,
         store,
         objects.REFERENCING_TABLES,
-        objects.checksums_of,
-        partial(table_scans.referenced_objects, settle_s=0),
+        objects.required_checksums,
+        partial(table_scans.referenced_objects, settle_s=0, of=objects.required_checksums),
         clock,
     )
 

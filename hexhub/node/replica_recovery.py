@@ -87,7 +87,7 @@ async def _referenced_objects(config: Config, copy: Path) -> dict[bytes, str]:
                 checksum: objects.describe(row, checksum)
                 for table in objects.REFERENCING_TABLES
                 for row in view.scan(table)
-                for checksum in objects.checksums_of(row)
+                for checksum in objects.required_checksums(row)
             }
     finally:
         await node.close()

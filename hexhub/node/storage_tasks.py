@@ -13,6 +13,7 @@ from hexhub.runtime.task_runner import Task
 from hexhub.storage import replica_cache
 from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
+from hexhub.tasks.fill_objects import FillObjects
 
 PROBE_INTERVAL_S = 3.0
 REPAIR_INTERVAL_S = 300.0
@@ -53,6 +54,14 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         resources=partial(_invalidating_responses, hub),
     )
     yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
+    yield FillObjects(
+        hub.node,
+        hub.storage,
+        hub.backlogs.backfill,
+        integrity.missing_fill,
+        partial(_may_discard_fill, hub),
+        hub.clock,
+    ).task()
     if (migration := hub.files.migration) is not None:
         yield migration.sharing.task()
         yield from migration.tasks()
@@ -69,6 +78,17 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
             hub.clock,
         )
         yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)
+
+
+def _may_discard_fill(hub: Hub) -> bool:
+    """Whether this node deletes the rows of lost files now, for the mirror to download them again."""
+    mirror, migration = hub.mirror, hub.files.migration
+    if mirror is None or not mirror.poller.is_current or hub.node.replica:
+        return False
+    if migration is not None and (migration.sharing.migration or migration.sharing.problem()):
+        return False  # the objects may be in another storage
+    # All members lack an object that no disk has, but only one may have verified a bucket.
+    return mirror.coordinator.is_refresher() or layers_of(hub.storage).bucket is not None
 
 
 async def _probe(hub: Hub, retries: dict[str, asyncio.Event]) -> None:

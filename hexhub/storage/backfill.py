@@ -2,7 +2,7 @@
 
 A node compares its tables with its disk at startup, every ten minutes and after a snapshot. Four
 batches of 64 objects run at a time, each with one request and one journal sync. Copies stop at the
-disk reserve.
+disk reserve. The complete mirror's own files are not part of this backlog; see `tasks.fill_objects`.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Backfill:
         clock: Clock,
     ) -> None:
         self._clock = clock
-        self._storage = storage
+        self.storage = storage
         self._store = store
         self._tables = tables
         self._of = of
@@ -81,7 +81,13 @@ class Backfill:
         self._disk_full: StorageFull | None = None
         self._retry_s = clock.timings.backfill_retry_s
         self._compare_at = 0.0
+        self._is_fetching = False
         store.subscribe(self._changed)
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether less urgent copies should wait. An object that no peer has does not count."""
+        return self._is_fetching or not self._queue.known
 
     def _changed(self, change: Change) -> None:
         self._index = max(self._index, change.index)
@@ -93,13 +99,13 @@ class Backfill:
         carried = [(kind, key) for kind, key in change.keys if kind in self._tables]
         if not carried:
             return
-        if fetches_on_demand(self._storage):
+        if fetches_on_demand(self.storage):
             self._require_scan()
             return
         with self._store.view() as view:
             for kind, key in carried:
                 for checksum in self._of(view.get(kind, *key)):
-                    if not self._storage.stored_recently(checksum):
+                    if not self.storage.stored_recently(checksum):
                         self._queue.unchecked[checksum] = None
         self._queue.wake.set()
 
@@ -118,7 +124,7 @@ class Backfill:
             self._store.notify_subscribers()
             self._index = max(self._index, applied)
         index = self._index
-        if fetches_on_demand(self._storage):
+        if fetches_on_demand(self.storage):
             return Backlog(missing=0, index=index, complete_index=index, on_demand=True)
         try:
             await self._check_new()
@@ -128,7 +134,7 @@ class Backfill:
             return Backlog()
         wanted = self._queue.wanted
         # The bucket's damage is not a replica's backlog.
-        damaged = self._storage.damage.snapshot() if isinstance(self._storage, PeerStorage) else {}
+        damaged = self.storage.damage.snapshot() if isinstance(self.storage, PeerStorage) else {}
         if not wanted:
             self._mark_complete(index)
         return Backlog(
@@ -153,14 +159,17 @@ class Backfill:
         )
 
     async def _step(self) -> None:
-        await self._run()
+        try:
+            await self._run()
+        finally:
+            self._is_fetching = False
         if self._disk_full is not None:
             raise self._disk_full  # `doctor` and an alert report a failing task
 
     async def _run(self) -> None:
         """Fetch missing objects. Objects that no peer has are requested again with backoff."""
         queue = self._queue
-        if fetches_on_demand(self._storage):
+        if fetches_on_demand(self.storage):
             queue.unchecked.clear()
             self._require_scan()  # for the first run after a promotion
             for checksum in await self._fetch():  # a pending promotion requests them again
@@ -174,6 +183,7 @@ class Backfill:
         self._compare_at = 0.0  # if this run fails, the next one compares everything
         if scan:
             await self._scan()
+        self._is_fetching = True
         index = self._index
         await self._check_new()
         requested = await self._fetch()
@@ -194,7 +204,7 @@ class Backfill:
         self._scan_due = False
         wanted = self._queue.wanted
         earlier = list(wanted)
-        missing = await self._storage.missing_locally(await self._list_referenced(self._store))
+        missing = await self.storage.missing_locally(await self._list_referenced(self._store))
         for checksum in earlier:
             wanted.pop(checksum, None)
         if any(checksum not in self._queue.unchecked for checksum in missing):
@@ -207,7 +217,7 @@ class Backfill:
         queue = self._queue
         if not (checksums := list(queue.unchecked)):
             return
-        missing = await self._storage.missing_locally(checksums)
+        missing = await self.storage.missing_locally(checksums)
         queue.wanted.update({each: None for each in missing if each in queue.unchecked})
         for checksum in checksums:
             queue.unchecked.pop(checksum, None)
@@ -215,9 +225,11 @@ class Backfill:
     async def _fetch(self) -> list[bytes]:
         """Try to fetch the wanted objects, and return them all. A full disk sets `_disk_full`."""
         wanted = list(self._queue.wanted)
+        if len(wanted) > BATCH and isinstance(self.storage, PeerStorage):
+            wanted.sort(key=(await self.storage.hosted()).__contains__, reverse=True)
         await self._fetch_all(wanted)
-        if (full := self._disk_full) and isinstance(self._storage, PeerStorage):
-            hosted = await self._storage.hosted()  # these may use more space than cached files
+        if (full := self._disk_full) and isinstance(self.storage, PeerStorage):
+            hosted = await self.storage.hosted()  # these may use more space than cached files
             await self._fetch_all([each for each in wanted if each in hosted])
             self._disk_full = self._disk_full or full
         return wanted
@@ -239,11 +251,11 @@ class Backfill:
 
     async def _fetch_batch(self, batch: list[bytes]) -> None:
         try:
-            missing = await self._storage.missing_locally(batch)
+            missing = await self.storage.missing_locally(batch)
             for checksum in set(batch).difference(missing):
                 self._queue.discard(checksum)
-            if isinstance(self._storage, PeerStorage):
-                await self._storage.fetch_batch(missing)
+            if isinstance(self.storage, PeerStorage):
+                await self.storage.fetch_batch(missing)
         except StorageFull:
             raise
         except (HubError, OSError) as error:
@@ -254,8 +266,8 @@ class Backfill:
 
     async def _fetch_one(self, checksum: bytes) -> None:
         try:
-            if await self._storage.missing_locally([checksum]):
-                await self._storage.fetch(checksum)
+            if await self.storage.missing_locally([checksum]):
+                await self.storage.fetch(checksum)
             self._queue.discard(checksum)
         except StorageFull:
             raise

@@ -65,6 +65,11 @@ class HybridStorage:
             self._used.move_to_end(checksum, last=False)
         await self._evict()
 
+    def evict_first(self, checksum: bytes) -> None:
+        """Keep an object that no client has requested from displacing the others."""
+        if checksum in self._used:
+            self._used.move_to_end(checksum, last=False)
+
     async def _unlisted(self, checksums: list[bytes]) -> set[bytes]:
         wanted = set(checksums)
         return wanted - {each async for each, _, _ in self.bucket.names() if each in wanted}

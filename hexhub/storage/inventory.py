@@ -68,6 +68,8 @@ class Inventory:
         self._me = me
         self._local = local
         self._wanted = wanted
+        self.also_wanted: set[bytes] = set()
+        """Files of the complete mirror that only a read replica can supply."""
         self._cache = cache
         self._departing_until = 0.0
         streams.serve(SERVICE, self._serve)
@@ -148,7 +150,7 @@ class Inventory:
             self._departing_until = self._clock.monotonic() + DEPARTURE_S
             return []
         if isinstance(request, Wanted):
-            needed = [*self._wanted, *self._local.damage.snapshot()]
+            needed = [*self._wanted, *self.also_wanted, *self._local.damage.snapshot()]
             return random.sample(needed, min(BATCH, len(needed)))
         missing = await self._local.missing(request.checksums)
         if request.fetch:

@@ -496,25 +496,35 @@ class PeerStorage:
 
     # fetching in batches
 
-    async def fetch_batch(self, checksums: Sequence[bytes]) -> None:
+    async def fetch_batch(
+        self, checksums: Sequence[bytes], queue: FetchQueue | None = None
+    ) -> None:
         """Fetch wanted objects with one request per peer, and remove them from the queue.
 
         Use `fetch` for those that remain: it also reports why they fail. Raises StorageFull.
         """
+        queue = queue or self.queue
         async with self._claim_copy(self._local, checksums, 0):
             remote = [each for each in checksums if self.cache is None or each not in self.cache]
         for name in self._sources():
-            if not any(each in self.wanted for each in remote):
+            if not any(each in queue.wanted for each in remote):
                 return
             try:
-                await self._pool.run_exchange(name, partial(self._download_batch, name, remote))
+                await self._pool.run_exchange(
+                    name, partial(self._download_batch, name, remote, queue)
+                )
             except (OSError, TimeoutError, ClusterError, Malformed) as error:
                 self._log.info("objects not fetched", member=name, reason=_error_text(error))
 
     async def _download_batch(
-        self, name: str, checksums: Sequence[bytes], reader: FrameReader, writer: FrameWriter
+        self,
+        name: str,
+        checksums: Sequence[bytes],
+        queue: FetchQueue,
+        reader: FrameReader,
+        writer: FrameWriter,
     ) -> None:
-        checksums = [each for each in checksums if each in self.wanted]
+        checksums = [each for each in checksums if each in queue.wanted]
         batches = any(m.name == name and m.schema >= GET_MANY_SCHEMA for m in self._members())
         requests = [GetMany(checksums)] if batches else [Get(each) for each in checksums]
         async with asyncio.timeout(FRAME_TIMEOUT_S):
@@ -529,18 +539,18 @@ class PeerStorage:
                 async with self._claim_copy(self._local, [checksum], size):
                     pieces = _receive_chunks(reader, size)
                     await self._store_received(checksum, size, pieces, self._local)
-                self.queue.discard(checksum)
+                queue.discard(checksum)
                 continue
             small[checksum] = await _receive_whole(reader, size)
             buffered += size
             if buffered >= WRITE_BATCH_BYTES:
-                await self._store_batch(small)
+                await self._store_batch(small, queue)
                 small, buffered = {}, 0
             elif number % READ_BATCH == 0:
                 await asyncio.sleep(0)  # reading frames that have already arrived never yields
-        await self._store_batch(small)
+        await self._store_batch(small, queue)
 
-    async def _store_batch(self, received: dict[bytes, bytes]) -> None:
+    async def _store_batch(self, received: dict[bytes, bytes], queue: FetchQueue) -> None:
         """Store the objects that match their checksums. The others stay in the queue."""
         if not received:
             return
@@ -549,7 +559,7 @@ class PeerStorage:
         async with self._claim_copy(self._local, received, sum(each.size for each in intact)):
             await self._local.put_many(intact)
         for each in intact:
-            self.queue.discard(each.checksum)
+            queue.discard(each.checksum)
 
     async def missing_on_voters(self, checksums: Iterable[bytes]) -> set[bytes]:
         """Return the objects that no reachable voter stores. Raises Unavailable."""

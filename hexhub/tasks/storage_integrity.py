@@ -55,7 +55,10 @@ class IntegrityReport:
 
 
 class StorageIntegrity:
-    """`refetch` downloads a row's object again, and raises NotFound unless it is mirrored."""
+    """`refetch` downloads a row's object again, and raises NotFound unless it is mirrored.
+
+    The loss of a file that only the complete mirror needs is no damage, unless the hub is offline.
+    """
 
     def __init__(
         self,
@@ -63,7 +66,12 @@ class StorageIntegrity:
         storage: Storage,
         refetch: Callable[[Record], Awaitable[None]],
         now: Callable[[], datetime],
+        *,
+        is_offline: bool = False,
     ) -> None:
+        self._is_offline = is_offline
+        self.missing_fill: set[bytes] = set()
+        """Missing objects for `tasks.fill_objects` to replace."""
         self._node = node
         self._storage = storage
         self._backend = backend_of(storage)
@@ -161,10 +169,48 @@ class StorageIntegrity:
                     await _throttle(size)
             report.checked += 1
         report.checked = report.total
-        suspects |= await self._without_remote_copy(unseen)
+        suspects |= await self._without_remote_copy(await self._without_fill(unseen))
         if cache := self._layers.bucket_cache:
             await cache.unpin(damaged=suspects)
         return suspects
+
+    async def _without_fill(self, absent: set[bytes]) -> set[bytes]:
+        """A new member lacks all of the complete mirror's objects, too many to confirm each."""
+        peers = self._layers.peers
+        if not absent or (self._is_offline and peers is None):
+            return absent
+        required = await table_scans.referenced_objects(
+            self._node.store, settle_s=0, of=objects.required_checksums
+        )
+        suspects = await asyncio.to_thread(
+            lambda: {each for each in absent if each in required or self._is_cached(each)}
+        )
+        absent -= suspects
+        if self._is_offline and peers is not None and absent:
+            suspects |= await peers.missing_on_voters(absent)
+        self.missing_fill |= absent
+        return suspects
+
+    def _is_cached(self, checksum: bytes) -> bool:
+        """Whether a repair can upload the object from the cache of `hybrid` storage."""
+        cache = self._layers.bucket_cache
+        return cache is not None and cache.is_cached(checksum)
+
+    async def _leave_to_fill(self, checksum: bytes, problem: Problem, rows: list[Record]) -> bool:
+        """Return whether the complete mirror will replace a damaged object."""
+        if self._is_offline or any(map(objects.required_checksums, rows)):
+            return False
+        if checksum in self._damage.unreadable or self._is_cached(checksum):
+            return False
+        if problem == "corrupt":
+            try:  # the member that stores it again would otherwise find it present
+                await self._backend.erase(checksum)
+            except (HubError, OSError):
+                return False
+            structlog.get_logger().warning("deleted a corrupt mirror file", object=checksum.hex())
+        self._damage.discard(checksum)
+        self.missing_fill.add(checksum)
+        return True
 
     async def _without_remote_copy(self, absent: set[bytes]) -> set[bytes]:
         """A replica that fetches on demand lacks an object only if the voters lack it."""
@@ -209,6 +255,8 @@ class StorageIntegrity:
             if rows is None:
                 self._damage.discard(checksum)
             elif problem := await self._inspect(checksum):
+                if await self._leave_to_fill(checksum, problem, rows):
+                    continue
                 if problem == "missing" and checksum in on_peers and await self._lacks_room(rows):
                     self._damage.discard(checksum)  # the backfill reports the full disk
                     continue

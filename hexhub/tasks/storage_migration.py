@@ -22,6 +22,7 @@ import structlog
 
 from cluster import Change, ClusterError, Node
 from hexhub.derived import table_scans
+from hexhub.domain.core import objects
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import storage_migration
 from hexhub.domain.operations.storage_migration import Kind, Migration
@@ -229,8 +230,12 @@ class StorageMigration:
         progress.total = len(referenced)
         complete = self._complete_bucket if migration.destination == "s3" else self._complete_disks
         missing = await complete(migration, disk, bucket, referenced, progress)
-        if missing:  # some may have been removed meanwhile
-            missing &= await table_scans.referenced_objects(self._node.store, settle_s=0)
+        if (
+            missing
+        ):  # some may have been removed meanwhile, and the complete mirror replaces its own
+            missing &= await table_scans.referenced_objects(
+                self._node.store, settle_s=0, of=objects.required_checksums
+            )
         return missing
 
     async def _complete_bucket(

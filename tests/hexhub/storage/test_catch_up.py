@@ -223,3 +223,16 @@ async def test_objects_requested_for_a_role_change_are_fetched_in_batches(tmp_pa
         with patch.object(two.storage, "fetch", side_effect=AssertionError):
             await _backfill(two, store).task().step()
         assert two.holds(NAME)
+
+
+async def test_a_long_backlog_starts_with_the_hosted_objects(tmp_path):
+    async with storage_nodes(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+        checksums = [bytes([number]) * 32 for number in range(2 * backfill.BATCH)]
+        await store.transact(lambda tx: [_point(tx, each) for each in checksums])
+        two.hosted.update(checksums[-3:])
+        with (
+            patch.object(two.storage, "fetch_batch") as fetch,
+            patch.object(backfill, "CONCURRENCY", 1),
+        ):
+            await _backfill(two, store).task().step()
+        assert set(fetch.call_args_list[0].args[0][:3]) == two.hosted

@@ -14,13 +14,16 @@ member is instructed to send them to another voter.
 
 An object counts as lost only when every reachable member has denied having it. A join removes no
 copy, so it does not wait for objects.
+
+The complete mirror's own files need no majority, and are never reported as lost. A running member
+only hands over its last copies, which saves downloading them again.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal, TypeAlias
 
 import structlog
@@ -37,6 +40,7 @@ from hexhub.sites.shared.membership.cluster_objects import (
     ObjectCopy,
     References,
     describe_lost,
+    list_fill,
 )
 
 Action: TypeAlias = Literal["leave", "remove", "promote", "demote"]
@@ -234,6 +238,14 @@ async def _copy_objects(
         return
     reachable = any(each.name == change.name and each.reachable for each in hub.node.members())
     try:
+        if reachable and change.action != "promote":
+            last = replace(copy, copies=1, lost=set())
+            await last.run(
+                await list_fill(hub.store), change.wait_s, lambda: _check_wanted(hub, change)
+            )
+            if last.pending:
+                copy.pending = last.pending
+                return
         for number in range(ROUNDS_MAX):
             if change.removes and reachable:
                 await copy.inventory.announce_departure(change.name)

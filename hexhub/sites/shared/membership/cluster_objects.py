@@ -30,7 +30,7 @@ class LostObject(msgspec.Struct, frozen=True):
 
 
 class References:
-    """Lists the referenced objects, and then those that were referenced since. Close it after use."""
+    """Lists the required objects, and then those that were referenced since. Close it after use."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -52,16 +52,25 @@ class References:
             self._scan_all = False
             for table in objects.REFERENCING_TABLES:
                 async for rows in table_scans.rows(self._store, table, pause_s=0):
-                    found.update(each for row in rows for each in objects.checksums_of(row))
+                    found.update(each for row in rows for each in objects.required_checksums(row))
         # This also finds a reference that moved from an unread table to one that was read.
         self._store.notify_subscribers()
         changed, self._changed = self._changed, set()
         return found | await table_scans.read_in_thread(
             self._store,
             lambda view: {
-                each for kind, key in changed for each in objects.checksums_of(view.get(kind, *key))
+                each
+                for kind, key in changed
+                for each in objects.required_checksums(view.get(kind, *key))
             },
         )
+
+
+async def list_fill(store: Store) -> set[bytes]:
+    """Return the objects of the complete mirror's own files, which `References` omits."""
+    return await table_scans.read_in_thread(
+        store, lambda view: {row.checksum for row in view.scan(CachedFile) if row.is_fill}
+    )
 
 
 async def describe_lost(store: Store, checksums: set[bytes]) -> list[LostObject]:
@@ -74,7 +83,7 @@ async def describe_lost(store: Store, checksums: set[bytes]) -> list[LostObject]
                     table in (CachedFile, SourceFile), objects.describe(row, each), each.hex()
                 )
                 for row in rows
-                for each in objects.checksums_of(row)
+                for each in objects.required_checksums(row)
                 if each in checksums
             )
     return found
