@@ -2,21 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+import heapq
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator
+from datetime import datetime
+from functools import partial
+from itertools import islice
+from typing import TypeAlias
 
 import structlog
 
+from hexhub.derived import time_slices
 from hexhub.domain.operations import cached_files
+from hexhub.errors import Unavailable
 from hexhub.formats.repository import resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.quota import Quota
+from hexhub.mirror.cache.totals import CacheTotals, group_of
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.schema import CachedFile
 
 LOGGED_PATHS_MAX = 20
+EVICTED_MAX = 1000
+"""Evictions between two flushes. The index buffers a limited number, and discards the oldest."""
+
+Rank: TypeAlias = tuple[bool, bool, datetime, str, bool]
+"""Whether a file is requested and prefetched, its last use, its path, and whether it is a group."""
 
 
 class Eviction:
@@ -28,6 +41,7 @@ class Eviction:
         facts: PackageFacts,
         prefetched: PrefetchedFiles,
         quota: Quota,
+        totals: CacheTotals,
     ) -> None:
         self._upstream = upstream
         self._index = index
@@ -35,19 +49,61 @@ class Eviction:
         self._facts = facts
         self._prefetched = prefetched
         self._quota = quota
+        self._totals = totals
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
 
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
         """Return the files to evict to meet a quota, in the order of eviction."""
-        uses = [
-            (row, None if self._index.is_unrequested(row) else self._index.last_used(row))
-            async for rows in self._index.batches()
-            for row in rows
-            if cached_files.counts_for_quota(row)
-        ]
-        self._quota.used = sum(row.size for row, _ in uses)
-        return cached_files.to_evict(uses, quota, set(await self._prefetched.paths()))
+        return [row async for rows in self._select(quota) for row in rows]
+
+    async def _select(self, quota: int) -> AsyncIterator[list[CachedFile]]:
+        """Yield the least recently used files in batches, until the rest fit in the quota.
+
+        Unrequested files come first, and prefetched ones last. A group enters the queue with a
+        rank that none of its files precedes, so only the groups that reach the front are read.
+        """
+        self._quota.used = used = (await self._totals.read()).quota_bytes
+        if used <= quota:
+            return
+        prefetched, queue = set(await self._prefetched.paths()), list[Rank]()
+        for folder in cached_files.EVICTABLE:
+            ranks = (
+                (each.requested_files == each.files, False, each.oldest_use, folder + name, True)
+                for name, each in (await self._totals.groups(folder)).items()
+                if each.oldest_use
+            )
+            await time_slices.gather(map(partial(heapq.heappush, queue), ranks))
+        steps = self._pop_until(queue, used - quota, prefetched)
+        while batch := await time_slices.gather(islice(steps, EVICTED_MAX)):
+            yield list(filter(None, batch))
+
+    def _pop_until(
+        self, queue: list[Rank], excess: int, prefetched: Container[str]
+    ) -> Iterator[CachedFile | None]:
+        """Yield each selected file, and None after any other step, so that the caller can pause."""
+        while queue and excess > 0:
+            *_, path, is_group = heapq.heappop(queue)
+            if is_group:
+                self._queue_files(queue, path, prefetched)
+            elif (row := self._index.get_any(path)) and self._may_evict(row):
+                excess -= row.size
+                yield row
+                continue
+            yield None
+
+    def _queue_files(self, queue: list[Rank], group: str, prefetched: Container[str]) -> None:
+        with self._index.store.view() as view:
+            rows = self._totals.rows(view, group_of(group))
+            uses = self._index.uses_among(view, rows)
+        for row in filter(cached_files.counts_for_quota, rows):
+            is_requested = row.read_ahead_at is None or row.path in uses
+            at = max(uses.get(row.path, row.fetched_at), row.fetched_at)
+            heapq.heappush(queue, (is_requested, row.path in prefetched, at, row.path, False))
+
+    def _may_evict(self, row: CachedFile) -> bool:
+        """A used release that the upstream removed cannot be fetched again."""
+        return row.removed_at is None or self._index.is_unrequested(row)
 
     def evict_for_quota(self, rows: list[CachedFile]) -> None:
         """Evict files to free space. Prefetched ones retain their mark, so that they are reported."""
@@ -85,9 +141,15 @@ class Eviction:
         # An offline mirror could not fetch an evicted file again.
         if not self._quota.limit or self._upstream.settings.offline:
             return
-        rows = await self.files_to_evict(self._quota.limit)
-        if self.can_download is not None:
-            names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
-            covered = {name for name in set(names.values()) if await self.can_download(name)}
-            rows = [row for row in rows if names[row.path] in covered]
-        self.evict_for_quota(rows)
+        covered: dict[str, bool] = {}
+        async for rows in self._select(self._quota.limit):
+            if self.can_download is not None:
+                names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
+                for name in set(names.values()) - covered.keys():
+                    covered[name] = await self.can_download(name)
+                rows = [row for row in rows if covered[names[row.path]]]
+            if self._index.backlog >= EVICTED_MAX and not await self._index.flush():
+                raise Unavailable("the eviction is incomplete, because the cluster cannot write")
+            if self._upstream.settings.offline:  # paused during a long eviction
+                return
+            self.evict_for_quota(rows)

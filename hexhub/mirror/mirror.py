@@ -152,7 +152,7 @@ class Mirror:
             upstream, index, cache, files, self.licenses, active_rules, self.detection, self.poller
         )
         self.search = UpstreamSearch(upstream, cache, files, self.names)
-        self.offline = OfflineRegistry(upstream, index, files, self.names)
+        self.offline = OfflineRegistry(upstream, index, files, self.names, self.totals)
         self.installers = Installers(index, cache, files)
         self.builds = Builds(index, cache, files)
         self.elixir_docs = ElixirDocs(index, cache, files)
@@ -160,7 +160,9 @@ class Mirror:
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
         self.quota = Quota()
-        self.eviction = Eviction(upstream, index, cache, files.facts, self.prefetched, self.quota)
+        self.eviction = Eviction(
+            upstream, index, cache, files.facts, self.prefetched, self.quota, self.totals
+        )
         self.access_probe = AccessProbe(upstream, index)
         allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
         steps = Steps(index, cache, files, self.names, self.verdicts, allowance, coordinator)

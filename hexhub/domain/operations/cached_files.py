@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
 from itertools import takewhile
 
 import msgspec
@@ -180,28 +179,3 @@ def unmark_prefetched(tx: Transaction, upstream: str, paths: Iterable[str]) -> N
 def counts_for_quota(row: CachedFile) -> bool:
     """Whether the quota limits this kind of file."""
     return row.path.startswith(EVICTABLE) and not row.path.endswith(LISTS)
-
-
-def to_evict(
-    copies: Iterable[tuple[CachedFile, datetime | None]], size_max: int, prefetched: Container[str]
-) -> list[CachedFile]:
-    """Select the least recently used files to evict, so that the rest fit in `size_max`.
-
-    Unrequested files, which have no time of use, come first, and prefetched ones last. A used
-    release that the upstream removed is never selected: it cannot be fetched again.
-    """
-
-    def rank(copy: tuple[CachedFile, datetime | None]) -> tuple[bool, bool, datetime, str]:
-        row, used = copy
-        return used is not None, row.path in prefetched, used or row.fetched_at, row.path
-
-    rows = sorted((each for each in copies if counts_for_quota(each[0])), key=rank)
-    over = sum(row.size for row, _ in rows) - size_max
-    chosen = []
-    for row, used in rows:
-        if over <= 0:
-            break
-        if row.removed_at is None or used is None:
-            chosen.append(row)
-            over -= row.size
-    return chosen

@@ -9,38 +9,71 @@ resolver can then pick a lower, complete one, and any cached version satisfies a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TypeAlias
 
+from hexhub.derived import time_slices
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.policies import CacheResult
+from hexhub.mirror.cache.totals import ENTRIES, TARBALLS, CacheTotals, group_of
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import PUBLIC
 
-TARBALLS = "tarballs/"
+PACKAGES_PER_TURN = 200
 
 Releases: TypeAlias = dict[str, frozenset[str]]
 """The versions with a cached tarball, lowest first, and the packages that each one requires."""
 
 
+@dataclass(slots=True)
+class _Package:
+    """The values derived from one package's files. A change during a read orphans the object."""
+
+    versions: list[str] | None = None
+    releases: Releases | None = None
+
+
 class OfflineRegistry:
     def __init__(
-        self, upstream: Upstream, index: CacheIndex, files: VerifiedFiles, names: PrivateNames
+        self,
+        upstream: Upstream,
+        index: CacheIndex,
+        files: VerifiedFiles,
+        names: PrivateNames,
+        totals: CacheTotals,
     ) -> None:
         self._index = index
         self._upstream = upstream
         self._files = files
         self._names = names
-        self._known: tuple[object, dict[str, Releases]] = (None, {})
+        self._totals = totals
+        self._packages: dict[str, _Package] = {}
+        self._basis: object = None
+        index.watchers.append(self._forget)
+        index.use_watchers.append(self._forget)
+
+    def _forget(self, path: str | None) -> None:
+        if path is None:
+            self._packages.clear()
+        elif self._packages and path.startswith((ENTRIES, TARBALLS)):
+            self._packages.pop(group_of(path)[1], None)
+
+    def _package(self, name: str) -> _Package:
+        basis = self._names.changes, self._files.trust.accepts_tls  # these affect every package
+        if basis != self._basis:
+            self._basis, self._packages = basis, {}
+        if name not in self._packages:
+            self._packages[name] = _Package()
+        return self._packages[name]
 
     @property
     def revision(self) -> object:
@@ -56,41 +89,44 @@ class OfflineRegistry:
         releases = await self._releases(name)
         if len(releases) < 2:
             return frozenset(releases)
-        unusable = await self._unusable_dependencies(name)
-        offered, has_fallback = set(), False
-        for version, required in releases.items():
-            complete = required.isdisjoint(unusable)
-            if complete or not has_fallback:
-                offered.add(version)
-            has_fallback = has_fallback or complete
-        return frozenset(offered)
+        return _offered(releases, await self._unusable_dependencies([name]))
 
-    async def _unusable_dependencies(self, name: str) -> set[str]:
+    async def _unusable_dependencies(self, names: Iterable[str]) -> set[str]:
         """Return the direct and indirect dependencies that have no complete release."""
-        graph, pending = dict[str, Releases](), {name}
+        graph, pending = dict[str, Releases](), set(names)
         while pending:
             each = pending.pop()
             graph[each] = await self._releases(each)
-            pending |= set[str]().union(*graph[each].values()) - graph.keys()
+            pending.update(set[str]().union(*graph[each].values()).difference(graph))
+            if len(graph) % PACKAGES_PER_TURN == 0:
+                await asyncio.sleep(0)
         unusable: set[str] = set()
-        while found := {
-            each
-            for each in graph.keys() - unusable
-            if not any(required.isdisjoint(unusable) for required in graph[each].values())
-        }:
+
+        def if_incomplete(name: str) -> str | None:
+            return None if any(map(unusable.isdisjoint, graph[name].values())) else name
+
+        while found := set(
+            filter(None, await time_slices.gather(map(if_incomplete, graph.keys() - unusable)))
+        ):
             unusable |= found
         return unusable
 
     async def _releases(self, name: str) -> Releases:
-        if self._known[0] != self.revision:
-            self._known = (self.revision, {})
-        known = self._known[1]  # discarded if the revision changes during the read
-        if name not in known:
+        package = self._package(name)
+        if package.releases is None:
             try:
-                known[name] = await self._read_releases(name)
+                package.releases = await self._read_releases(name)
             except HubError:
                 return {}
-        return known[name]
+        return package.releases
+
+    def _versions(self, name: str) -> list[str]:
+        """Return the versions whose tarball may be served, except the removed ones."""
+        package = self._package(name)
+        if package.versions is None:
+            rows = self._index.tarballs(name).items()
+            package.versions = [version for version, row in rows if row.removed_at is None]
+        return package.versions
 
     async def _read_releases(self, name: str) -> Releases:
         await asyncio.sleep(0)
@@ -116,17 +152,20 @@ class OfflineRegistry:
         """Return the entries of `names` or `versions`; while offline, only installable releases."""
         if not self._upstream.settings.offline:
             return entries
-        cached: dict[str, set[str]] = {}
-        async for rows in self._index.batches(TARBALLS):
-            for row in rows:
-                file = row.path.removeprefix(TARBALLS).removesuffix(".tar")
-                name, _, version = file.partition("-")
-                if name in entries and row.removed_at is None and self._index.is_usable(row):
-                    cached.setdefault(name, set()).add(version)
-        for name, versions in cached.items():
-            if path == "versions" and len(versions) > 1:
-                versions.intersection_update(await self.installable(name) or ())
-                await asyncio.sleep(0)
+        # Unrequested files are hidden, so no other package has a release to offer.
+        names = await self._totals.requested(TARBALLS)
+        found = await time_slices.gather(
+            self._versions(name) if name in entries else [] for name in names
+        )
+        cached = {name: versions for name, versions in zip(names, found, strict=True) if versions}
+        if path == "versions":
+            several = [name for name, versions in cached.items() if len(versions) > 1]
+            unusable = await self._unusable_dependencies(several)
+            for count, name in enumerate(several):
+                offered = _offered(await self._releases(name), unusable)
+                cached[name] = [version for version in cached[name] if version in offered]
+                if count % PACKAGES_PER_TURN == 0:
+                    await asyncio.sleep(0)
 
         def build() -> ListEntries:
             if path == "names":
@@ -141,9 +180,20 @@ def short_lived(copy: CacheResult) -> CacheResult:
     return replace(copy, listed=False, fresh_for=timedelta(seconds=1))
 
 
-def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, set[str]]) -> dict[str, bytes]:
+def _offered(releases: Releases, unusable: set[str]) -> frozenset[str]:
+    offered, has_fallback = set(), False
+    for version, required in releases.items():
+        complete = required.isdisjoint(unusable)
+        if complete or not has_fallback:
+            offered.add(version)
+        has_fallback = has_fallback or complete
+    return frozenset(offered)
+
+
+def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, list[str]]) -> dict[str, bytes]:
     filtered = {}
-    for name, versions in wanted.items():
+    for name, cached in wanted.items():
+        versions = set(cached)
         (entry,) = wire.decode_versions(wire.join([entries[name]], PUBLIC)).packages
         indexes = [index for index, version in enumerate(entry.versions) if version in versions]
         positions = {old: new for new, old in enumerate(indexes)}
