@@ -25,7 +25,7 @@ from hexhub.findings import conditions
 from hexhub.health import membership, reports
 from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
-from hexhub.schema import PUBLIC, CachedFile, Mail, Release
+from hexhub.schema import PUBLIC, Mail, Release
 from hexhub.storage.backends import cache_usage
 
 if TYPE_CHECKING:
@@ -316,8 +316,7 @@ async def _sums(hub: Hub) -> Counter[str]:
             private = "" if release.repository == PUBLIC else "private "
             sums[f"{private}bytes"] += release.size
             sums[f"{private}releases"] += 1
-    async for cached_files in table_scans.rows(hub.store, CachedFile, pause_s=0):
-        sums["kept"] += sum(row.size for row in cached_files)
+    sums["kept"] = sum(each.overall.size for each in await hub.upstreams.cache_totals(hub.clock))
     async for mails in table_scans.rows(hub.store, Mail, pause_s=0):
         sums["mails"] += sum(mail.due is not None for mail in mails)
         sums["failed"] += sum(mail.due is None and bool(mail.error) for mail in mails)

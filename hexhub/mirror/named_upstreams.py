@@ -15,10 +15,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from cluster import Change
+from hexhub.clock import Clock
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository.resource_path import entry_path
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.totals import CacheTotals, Totals
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.mirror import Mirror
@@ -97,6 +100,7 @@ class NamedUpstreams:
         self._defaults = defaults
         self._services = services
         self._public = public
+        self._disabled_cache: tuple[CacheIndex, CacheTotals] | None = None
         self._open: dict[str, OpenUpstream] = {}
         self._retired: dict[Mirror, asyncio.Task[None]] = {}
         self._closing = asyncio.Event()
@@ -132,6 +136,16 @@ class NamedUpstreams:
         """Return the mirrors of all upstreams, starting with the public one."""
         named = [each.mirror for each in self]
         return named if self._public is None else [self._public, *named]
+
+    async def cache_totals(self, clock: Clock) -> list[Totals]:
+        """Return the totals of every cache. A disabled mirror's files still take space."""
+        caches = [mirror.totals for mirror in self.mirrors()]
+        if self._public is None:
+            if self._disabled_cache is None:
+                index = CacheIndex(self._store, clock)
+                self._disabled_cache = index, CacheTotals(index)
+            caches.append(self._disabled_cache[1])
+        return [await each.read() for each in caches]
 
     def uncheckable_files(self) -> set[str]:
         """Return the row keys of the files whose signature failures make checks incomplete."""
@@ -289,6 +303,10 @@ class NamedUpstreams:
     async def close(self) -> None:
         """Close the mirrors of all named upstreams."""
         self._unsubscribe()
+        if self._disabled_cache is not None:
+            index, totals = self._disabled_cache
+            await totals.close()
+            await index.close()
         self._closing.set()
         while self._open:
             self._retire(self._open.popitem()[1])

@@ -19,6 +19,7 @@ from hexhub.http.call import Call
 from hexhub.http.client_url import client_url
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.schema import PUBLIC, Package
 from hexhub.snippets import setup_script
 
@@ -66,10 +67,10 @@ async def profile(call: Call) -> StreamResponse:
         permissions.require_credentials(actor)
     if not actor.anonymous and not permissions.may_fetch_public(actor):
         raise Unauthenticated("this key cannot fetch packages")
+    samples = await _sample_packages(hub)
     with hub.store.view() as view:
         organizations = _organizations(view, actor)
         packages = permissions.fetchable_packages(view, actor)
-        samples = _sample_packages(hub, view)
         vendors = [
             {
                 "name": row.name,
@@ -106,11 +107,12 @@ def _organizations(view: View, actor: Actor) -> list[str]:
     ]
 
 
-def _sample_packages(hub: Hub, view: View) -> list[str]:
+async def _sample_packages(hub: Hub) -> list[str]:
     """Return public packages with which a client can test its setup, even without the upstream."""
-    hosted = [row.name for row in islice(view.scan(Package, PUBLIC), SAMPLES_MAX)]
-    rows = hub.mirror.cached.scan(view, prefix="packages/") if hub.mirror else ()
-    return hosted + [row.path.removeprefix("packages/") for row in islice(rows, SAMPLES_MAX)]
+    with hub.store.view() as view:
+        hosted = [row.name for row in islice(view.scan(Package, PUBLIC), SAMPLES_MAX)]
+    cached = await hub.mirror.totals.requested(ENTRIES) if hub.mirror else []
+    return hosted + cached[:SAMPLES_MAX]
 
 
 def _describe_key(actor: Actor) -> str:

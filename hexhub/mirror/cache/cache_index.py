@@ -199,6 +199,8 @@ class CacheIndex:
         stored = takewhile(
             lambda row: row.path.startswith(prefix), cached_files.scan(view, self.upstream, after)
         )
+        if not waiting:
+            return stored
         return heapq.merge(
             (row for row in stored if row.path not in waiting),
             (row for path, row in sorted(waiting.items()) if row is not None and path > after),
@@ -206,10 +208,9 @@ class CacheIndex:
         )
 
     async def batches(
-        self, prefix: str = "", size: int = BATCH_ROWS, *, pause_s: float = 0
+        self, prefix: str = "", size: int = BATCH_ROWS, *, pause_s: float = 0, after: str = ""
     ) -> AsyncIterator[list[CachedFile]]:
         """Yield the rows whose path extends `prefix`, without blocking the event loop."""
-        after = prefix
         while True:
             with self._store.view() as view:
                 rows = list(islice(self.scan(view, after, prefix), size))

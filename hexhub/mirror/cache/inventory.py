@@ -5,22 +5,12 @@ By default, lists omit the files that only read-ahead has fetched.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from dataclasses import dataclass
+from collections.abc import AsyncIterator
 from datetime import datetime
-from itertools import filterfalse
 
-from cluster import View
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.schema import CachedFile
-
-
-@dataclass(slots=True)
-class ReadAheadTotals:
-    files: int = 0
-    bytes: int = 0
-    used_bytes: int = 0
 
 
 class Inventory:
@@ -51,19 +41,25 @@ class Inventory:
             rows = self._index.scan(view, prefix=prefix)
             return {row.path.removeprefix(prefix).removesuffix(".tar.gz") for row in rows}
 
-    def scan(
-        self, view: View, after: str = "", prefix: str = "", *, unrequested: bool = False
-    ) -> Iterator[CachedFile]:
-        """Lazily yield the files below `prefix` whose path follows `after`, for one page of a list."""
-        rows = self._index.scan(view, after, prefix)
-        return rows if unrequested else filterfalse(self._index.is_unrequested, rows)
+    def of_package(self, name: str) -> list[CachedFile]:
+        """Return a package's files by path, including the unrequested ones."""
+        rows = list(filter(None, map(self.get, (entry_path(name), f"api/packages/{name}"))))
+        with self._index.store.view() as view:
+            for prefix in (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/"):
+                rows += self._index.scan(view, prefix=prefix)
+        return sorted(rows, key=lambda row: row.path)
 
     async def batches(
-        self, prefix: str = "", *, unrequested: bool = False
+        self, after: str = "", *, unrequested: bool = False
     ) -> AsyncIterator[list[CachedFile]]:
-        """Yield the files below a prefix, without blocking the event loop."""
-        async for rows in self._index.batches(prefix):
-            yield rows if unrequested else list(filterfalse(self._index.is_unrequested, rows))
+        """Yield the files whose path follows `after`, for a full listing. A batch may be empty."""
+        async for rows in self._index.batches(after=after):
+            if unrequested:
+                yield rows
+                continue
+            with self._index.store.view() as view:
+                used = self._index.uses_among(view, rows)
+            yield [row for row in rows if row.read_ahead_at is None or row.path in used]
 
     def is_unrequested(self, path: str) -> bool:
         """Whether only read-ahead has fetched a file."""
@@ -74,17 +70,6 @@ class Inventory:
         """Whether a file is cached for another reason than read-ahead."""
         row = self._index.get_any(path)
         return row is not None and not self._index.is_unrequested(row)
-
-    async def read_ahead_totals(self) -> ReadAheadTotals:
-        """Sum the cached files that were read ahead."""
-        totals = ReadAheadTotals()
-        async for rows in self._index.batches():
-            for row in rows:
-                if row.read_ahead_at is not None:
-                    totals.files += 1
-                    totals.bytes += row.size
-                    totals.used_bytes += 0 if self._index.is_unrequested(row) else row.size
-        return totals
 
     def last_used(self, row: CachedFile) -> datetime:
         """Return when a file was last used or downloaded, to the hour."""

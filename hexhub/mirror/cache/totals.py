@@ -36,7 +36,7 @@ GroupKey: TypeAlias = tuple[str, str]
 """A folder, and a package's name or the rest of a path. `names` is its own folder, without a slash."""
 
 
-class CachedRelease(msgspec.Struct, frozen=True, gc=False):
+class CachedPackage(msgspec.Struct, frozen=True, gc=False):
     """An upstream package and its most recently fetched release."""
 
     name: str
@@ -73,6 +73,15 @@ class Counts(msgspec.Struct, gc=False):
         return self.direct_bytes + self.used_bytes
 
     @property
+    def read_ahead(self) -> dict[str, int]:
+        """The files that were fetched before a request, except those that are only filled."""
+        return {
+            "files": self.used_files + self.unused_files,
+            "bytes": self.used_bytes + self.unused_bytes,
+            "used_bytes": self.used_bytes,
+        }
+
+    @property
     def files(self) -> int:
         """The number of all files."""
         return self.requested_files + self.unused_files + self.fill_files
@@ -88,7 +97,7 @@ class Group(Counts, gc=False):
 
     oldest_use: datetime | None = None
     """The earliest download of an unrequested file; without one, the earliest last use."""
-    newest: CachedRelease | None = None
+    newest: CachedPackage | None = None
     """Among the requested archives that the upstream has not removed."""
     admitted_like: CachedFile | None = None
     """For an entry, a row with the same admission and upstream URL, which many entries share."""
@@ -249,5 +258,5 @@ def _count(key: GroupKey, rows: list[CachedFile], uses: dict[str, datetime]) -> 
         group.list_bytes = group.size if (folder + name).endswith(LISTS) else 0
     if newest is not None and folder in SUFFIXES:
         version = sys.intern(newest.path.removesuffix(SUFFIXES[folder]).partition("-")[2])
-        group.newest = CachedRelease(name, version, newest.fetched_at, newest.checksum, newest.size)
+        group.newest = CachedPackage(name, version, newest.fetched_at, newest.checksum, newest.size)
     return group

@@ -98,7 +98,7 @@ def _releases_with_rules(view: View, upstream: str) -> Iterator[CachedRelease]:
         folder, _, file = row.path.partition("/")
         if folder != "tarballs":
             return
-        if cached_files.is_unrequested(view, row):
+        if row.is_fill or cached_files.is_unrequested(view, row):
             continue
         name, _, version = file.removesuffix(".tar").partition("-")
         use = view.get(CachedFileUse, cached_files.row_key(upstream, row.path))

@@ -10,6 +10,7 @@ from typing import Literal
 from yarl import URL
 
 from hexhub.mirror.cache.signature_failures import TOLERATED_FOR
+from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.signatures.trust import MANUAL, TLS_SETTING
 
@@ -70,13 +71,18 @@ def _check_failures(mirror: Mirror, failures: dict[str, datetime]) -> Iterator[T
 async def _check_offline_cache(mirror: Mirror) -> list[TrustFinding]:
     """An offline hub cannot replace the files that it no longer accepts."""
     if mirror.upstream.settings.offline:
-        async for rows in mirror.cached.batches("packages/"):
-            for row in rows:
-                if not mirror.trust.accepts(row):
-                    reason = mirror.trust.describe_refusal(row)
-                    message = f"packages of {mirror.upstream.name} are not served: {reason}"
-                    next_step = "restore the setting or the key, import a new export, or evict them"
-                    return [TrustFinding("bad", message, next_step)]
+        refused = (
+            name
+            for name, group in (await mirror.totals.groups(ENTRIES)).items()
+            if group.requested_files
+            and group.admitted_like
+            and not mirror.trust.accepts(group.admitted_like)
+        )
+        if (name := min(refused, default=None)) and (row := mirror.cached.get(ENTRIES + name)):
+            reason = mirror.trust.describe_refusal(row)
+            message = f"packages of {mirror.upstream.name} are not served: {reason}"
+            next_step = "restore the setting or the key, import a new export, or evict them"
+            return [TrustFinding("bad", message, next_step)]
     return []
 
 

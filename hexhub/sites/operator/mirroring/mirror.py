@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
+from collections.abc import AsyncIterable, AsyncIterator
 from dataclasses import asdict
+from typing import cast
 
-from aiohttp.web import StreamResponse
+import msgspec
+from aiohttp.web import Response, StreamResponse
 
+from hexhub.derived import time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import split_package
 from hexhub.errors import (
@@ -28,9 +31,9 @@ from hexhub.mirror.signatures.trust import (
     is_tls_only,
 )
 from hexhub.schema import PUBLIC, CachedFile
-from hexhub.sites.operator.framework.paging import list_page
+from hexhub.sites.operator.framework.paging import items_needed, list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
-from hexhub.sites.operator.framework.specs import Query, Scope, Spec
+from hexhub.sites.operator.framework.specs import JSON, Query, Scope, Spec
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import upstreams
 from hexhub.storage.disk_reserve import caching_on_request
@@ -98,16 +101,36 @@ async def list_cached(
         await typed_packages.suggest_in_header(
             call, viewers.UNRESTRICTED, mirror.upstream.name, package
         )
-    with call.hub.store.view() as view:
-        rows = mirror.cached.scan(view, after or "", unrequested=unrequested)
-        rows = (row for row in rows if package is None or _belongs_to_package(row, package))
-        return list_page(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
+    rows: list[CachedFile] = []
+    if package is not None:
+        rows = [
+            row
+            for row in mirror.cached.of_package(package)
+            if row.path > (after or "") and (unrequested or mirror.cached.is_requested(row.path))
+        ]
+    else:
+        batches = mirror.cached.batches(after or "", unrequested=unrequested)
+        if (needed := items_needed(call)) is None:
+            return Response(body=_encode_list(mirror, batches), content_type=JSON)
+        async for batch in batches:
+            rows += batch
+            if len(rows) >= needed:
+                break
+    page = list_page(call, rows, key=lambda row: row.path)
+    return await time_slices.gather(_row(mirror, cast("CachedFile", row)) for row in page)
 
 
-def _belongs_to_package(row: CachedFile, name: str) -> bool:
-    return row.path in (f"packages/{name}", f"api/packages/{name}") or row.path.startswith(
-        (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/")
-    )
+async def _encode_list(
+    mirror: Mirror, batches: AsyncIterable[list[CachedFile]]
+) -> AsyncIterator[bytes]:
+    """Stream one JSON array, because that of a complete mirror has about 100 MB."""
+    yield b"["
+    separator = b""
+    async for rows in batches:
+        if rows:
+            yield separator + b",".join(msgspec.json.encode(_row(mirror, row)) for row in rows)
+            separator = b","
+    yield b"]"
 
 
 @routes.get("/mirror/bytes", allow=WRITE)
@@ -204,12 +227,7 @@ async def evict(
         )
         rows = [] if is_evicted else [_find_cached(call, path)]
     elif package is not None:
-        rows = [
-            row
-            async for batch in mirror.cached.batches(unrequested=True)
-            for row in batch
-            if _belongs_to_package(row, package)
-        ]
+        rows = mirror.cached.of_package(package)
         prefetched = await mirror.prefetched.paths(package)
         if not rows and not prefetched:
             raise NotFound(f"{package} has no cached files")
@@ -217,7 +235,7 @@ async def evict(
         rows = await mirror.eviction.files_to_evict(quota)
     else:
         raise Invalid({"path": "specify a path, a package or a quota"})
-    value = [_row(mirror, row) for row in rows]
+    value = await time_slices.gather(_row(mirror, row) for row in rows)
     if not dry_run:
         if path is not None:
             await mirror.eviction.evict_path(path)
@@ -302,23 +320,22 @@ async def stats(call: Call) -> object:
 
 async def statistics(mirror: Mirror) -> dict[str, object]:
     """Summarize the cache contents and the mirror's counters."""
-    counts: Counter[str] = Counter()
-    sizes: Counter[str] = Counter()
-    async for batch in mirror.cached.batches():
-        for row in batch:
-            kind = row.path.partition("/")[0]
-            counts[kind] += 1
-            sizes[kind] += row.size
+    totals = await mirror.totals.read()
+    kept = {
+        folder.removesuffix("/"): {"files": each.requested_files, "bytes": each.requested_bytes}
+        for folder, each in sorted(totals.by_folder.items())
+        if each.requested_files
+    }
     circuit = mirror.upstream.circuit
     return {
-        "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
+        "kept": kept,
         "quota": mirror.quota.limit,
         "read_ahead": {
             "enabled": mirror.read_ahead.allowance.is_enabled,
             "suspended": await mirror.read_ahead.allowance.describe_suspension(),
-            **asdict(await mirror.cached.read_ahead_totals()),
+            **totals.overall.read_ahead,
         },
-        "removed_upstream": mirror.cached.removed_count,
+        "removed_upstream": totals.overall.removed,
         "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
         "complete": mirror.complete.status().as_json(),
         "refused": dict(mirror.active_rules.refused),

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
+from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.schema import PUBLIC, Package
 
 if TYPE_CHECKING:
@@ -16,19 +16,7 @@ if TYPE_CHECKING:
     from hexhub.hub import Hub
 
 TTL_S = 30.0
-KINDS = {"tarballs": ".tar", "docs": ".tar.gz"}
-"""The cache directories to list, with their file extensions."""
-
-
-@dataclass(frozen=True, slots=True)
-class CachedPackage:
-    """An upstream package and its most recently fetched release."""
-
-    name: str
-    version: str
-    at: datetime
-    checksum: bytes
-    size: int
+KINDS = ("tarballs", "docs")
 
 
 @dataclass
@@ -50,32 +38,21 @@ async def newest(hub: Hub, kind: str = "tarballs") -> list[CachedPackage]:
     cached = _cached.setdefault(hub.store, _Cached())
     async with cached.lock:
         if hub.clock.monotonic() - cached.at >= TTL_S:
-            cached.found = await _read(hub)
+            cached.found = {kind: await _read(hub, kind) for kind in KINDS}
             cached.at = hub.clock.monotonic()
     return cached.found[kind]
 
 
-async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
+async def _read(hub: Hub, kind: str) -> list[CachedPackage]:
     assert hub.mirror is not None
-    found: dict[str, dict[str, CachedPackage]] = {kind: {} for kind in KINDS}
-    async for rows in hub.mirror.cached.batches():
-        for row in rows:
-            kind, _, file = row.path.partition("/")
-            if kind not in KINDS or row.removed_at is not None:
-                continue
-            name, _, version = file.removesuffix(KINDS[kind]).partition("-")
-            known = found[kind].get(name)
-            if known is None or known.at < row.fetched_at:
-                found[kind][name] = CachedPackage(
-                    name, version, row.fetched_at, row.checksum, row.size
-                )
-    for each in found.values():
-        for name in hidden_among(hub, each):
-            del each[name]
-    return {
-        kind: sorted(each.values(), key=lambda one: one.at, reverse=True)
-        for kind, each in found.items()
-    }
+    groups = await hub.mirror.totals.groups(f"{kind}/")
+    found = {name: group.newest for name, group in groups.items() if group.newest}
+    await asyncio.sleep(0)  # each step takes up to 25 ms for all of hex.pm's packages
+    hidden = hidden_among(hub, found)
+    await asyncio.sleep(0)
+    shown = [found[name] for name in sorted(found) if name not in hidden]
+    await asyncio.sleep(0)
+    return sorted(shown, key=lambda one: one.at, reverse=True)
 
 
 def hidden_among(hub: Hub, names: Collection[str]) -> set[str]:

@@ -13,9 +13,9 @@ from cachetools import FIFOCache
 
 from hexhub.errors import HubError
 from hexhub.formats.packages import tarball
+from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.runtime.task_runner import for_each
 from hexhub.search.query import stems
-from hexhub.sites.shared.catalog.cached_lists import CachedPackage
 from hexhub.storage.replica_cache import bulk_reads
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, replace
 
 from hexhub.derived import time_slices
 from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.schema import PUBLIC
 from hexhub.search import Query, query as query_syntax
 from hexhub.search.names import NameQuery
 from hexhub.sites.shared.catalog import cached_lists, cached_metadata
-from hexhub.sites.shared.catalog.cached_lists import CachedPackage
 from hexhub.sites.shared.catalog.cached_metadata import CachedMetadata
 
 INCOMPLETE = (

@@ -21,6 +21,7 @@ from hexhub.formats.repository.resource_path import NAME_MAX
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.mirror.mirror import Mirror
 from hexhub.sites.shared.catalog import visibility
 
@@ -39,17 +40,13 @@ async def resolve_all(
 
 
 async def upstream_names(hub: Hub, only: Collection[str] | None = None) -> dict[str, UpstreamNames]:
-    """Return the known packages of each upstream. With `only`, the cache is not scanned."""
+    """Return the known packages of each upstream. `only` limits the cached ones."""
     return {each.upstream.name: await _names_of(each, only) for each in hub.upstreams.mirrors()}
 
 
 async def _names_of(mirror: Mirror, only: Collection[str] | None) -> UpstreamNames:
     if only is None:
-        cached = {
-            row.path.removeprefix("packages/")
-            async for rows in mirror.cached.batches("packages/")
-            for row in rows
-        }
+        cached = set(await mirror.totals.requested(ENTRIES))
     else:
         cached = {name for name in only if mirror.cached.entry(name)}
     listed = await mirror.names.cached_names() or {}

@@ -88,7 +88,4 @@ def _if_withheld(hub: Hub, before: Claims, after: Claims) -> list[str]:
 
 
 async def _cached_names(hub: Hub) -> list[str]:
-    if hub.mirror is None:
-        return []
-    batches = hub.mirror.cached.batches(ENTRIES)
-    return [row.path.removeprefix(ENTRIES) async for rows in batches for row in rows]
+    return await hub.mirror.totals.requested(ENTRIES) if hub.mirror else []

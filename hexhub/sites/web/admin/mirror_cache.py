@@ -5,9 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import partial
+from itertools import starmap
 
 from aiohttp.web import StreamResponse
 
+from hexhub.derived import time_slices
 from hexhub.domain.core import audit
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
@@ -15,6 +18,8 @@ from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import DOCS, TARBALLS, Counts
+from hexhub.mirror.eviction import EVICTED_MAX
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.sites.web.admin import jobs, pipeline
@@ -41,13 +46,14 @@ class CachedPackage:
     removed: int = 0
     """Versions that the upstream removed."""
 
-    def add(self, row: CachedFile) -> None:
-        """Add a cached file to this package's counts and total size."""
-        self.files += 1
-        self.size += row.size
-        self.versions += row.path.startswith("tarballs/")
-        self.docs += row.path.startswith("docs/")
-        self.removed += row.removed_at is not None
+    def add(self, folder: str, counts: Counts) -> None:
+        """Add the requested files of one of this package's groups."""
+        files = counts.requested_files
+        self.files += files
+        self.size += counts.requested_bytes
+        self.versions += files if folder == TARBALLS else 0
+        self.docs += files if folder == DOCS else 0
+        self.removed += counts.removed
 
 
 def package_of(path: str) -> str:
@@ -61,14 +67,21 @@ def package_of(path: str) -> str:
 
 
 async def totals_by_package(hub: Hub) -> dict[str, CachedPackage]:
-    """Total the cached files by package, scanning in batches to keep the event loop free."""
+    """Total the requested files by package."""
     found: dict[str, CachedPackage] = {}
     if hub.mirror is None:
         return found
-    async for rows in hub.mirror.cached.batches():
-        for row in rows:
-            name = package_of(row.path)
-            found.setdefault(name, CachedPackage(name)).add(row)
+
+    def add(folder: str, key: str, counts: Counts) -> None:
+        if not counts.requested_files:
+            return
+        if (name := package_of(folder + key)) not in found:
+            found[name] = CachedPackage(name)
+        found[name].add(folder, counts)
+
+    for folder in (await hub.mirror.totals.read()).by_folder:
+        groups = (await hub.mirror.totals.groups(folder)).items()
+        await time_slices.gather(starmap(partial(add, folder), groups))
     return found
 
 
@@ -103,7 +116,7 @@ async def list_cached(call: Call) -> StreamResponse:
         files=sum(each.files for each in by_name.values()) + registry.files,
         packages=len(by_name),
         registry=registry,
-        read_ahead=await mirror.cached.read_ahead_totals(),
+        read_ahead=(await mirror.totals.read()).overall.read_ahead,
         suspension=await mirror.read_ahead.allowance.describe_suspension(),
         removed=sum(each.removed for each in by_name.values()),
     )
@@ -180,23 +193,7 @@ def _version(
 
 def _requested_rows(call: Call, name: str) -> list[CachedFile]:
     cached = require_mirror(call).cached
-    return [row for row in _rows(call.hub, {name}) if not cached.is_unrequested(row.path)]
-
-
-def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
-    """Return the cached files of the named packages."""
-    found: list[CachedFile] = []
-    with hub.store.view() as view:
-        for name in sorted(names):
-            for path in (f"packages/{name}", f"api/packages/{name}"):
-                row = view.get(CachedFile, path)
-                found += [row] if row else []
-            for start in (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/"):
-                for row in view.scan(CachedFile, after=(start,)):
-                    if not row.path.startswith(start):
-                        break
-                    found.append(row)
-    return found
+    return [row for row in cached.of_package(name) if cached.is_requested(row.path)]
 
 
 @routes.post("/cached-packages/evict", allow=pipeline.WRITE_ACCESS)
@@ -251,9 +248,11 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
         files = size = 0
         for start in range(0, len(names), EVICTION_BATCH_SIZE):
             batch = names[start : start + EVICTION_BATCH_SIZE]
-            rows = _rows(hub, set(batch))
-            mirror.eviction.evict(rows)
-            await mirror.flush()
+            found = await time_slices.gather(map(mirror.cached.of_package, batch))
+            rows = [row for each in found for row in each]
+            for first in range(0, len(rows), EVICTED_MAX):
+                mirror.eviction.evict(rows[first : first + EVICTED_MAX])
+                await mirror.flush()
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
             )
@@ -290,7 +289,7 @@ async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
     copy, _ = await mirror.package(name, newer_than=hub.now())
     if copy.failed:
         raise HubError("the upstream request failed; the cached copy was retained")
-    for row in _rows(hub, {name}):
+    for row in mirror.cached.of_package(name):
         if row.path.startswith("docs/"):
             await mirror.cache.get(row.path, mirror.verified.docs, newer_than=hub.now())
     return before is None or before.checksum != copy.row.checksum
@@ -305,7 +304,7 @@ async def evict_version(call: Call) -> StreamResponse:
         str(call.body.get("version", "")),
     )
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
-    rows = [row for row in _rows(call.hub, {name}) if row.path in paths]
+    rows = [row for row in mirror.cached.of_package(name) if row.path in paths]
     mirror.eviction.evict(rows)
     await mirror.flush()
     await mirror.prefetched.unmark(paths)

@@ -13,6 +13,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.rule_names import ALLOWING, DESPITE_COOLDOWN, DESPITE_DENY
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
 from hexhub.sites.shared.configuration import rule_effects, rule_verdicts
 from hexhub.sites.web.admin import mirror_cache, pipeline
@@ -131,8 +132,7 @@ async def add_rule(call: Call) -> StreamResponse:
 async def _in_use(call: Call, repository: str) -> str:
     """Return the formatted number of packages that a deny-all rule would block."""
     if (vendor := call.hub.upstreams.get(repository)) is not None:
-        counts = [len(rows) async for rows in vendor.mirror.cached.batches("packages/")]
-        return pluralize(sum(counts), "package")
+        return pluralize(len(await vendor.mirror.totals.requested(ENTRIES)), "package")
     if repository != PUBLIC:
         with call.hub.store.view() as view:
             return pluralize(view.count(Package, repository), "package")

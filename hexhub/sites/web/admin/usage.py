@@ -11,9 +11,8 @@ from cluster import Store
 from cluster.files import used_bytes
 from hexhub.derived import table_scans
 from hexhub.domain.catalog.daily_usage import CACHE, HOSTED
-from hexhub.domain.operations import cached_files
 from hexhub.hub import Hub
-from hexhub.schema import CachedFile, Release
+from hexhub.schema import Release
 
 CACHE_TTL_S = 30.0
 PARTS = (("tables", "state"), ("log", "raft"), ("snapshot", "snapshots"))
@@ -101,10 +100,12 @@ async def _read(hub: Hub) -> Sums:
             if release.has_docs:
                 sums.docs.add(release.docs_size or 0)
                 sums.unmeasured_docs += release.docs_size is None
-    async for batch in table_scans.rows(hub.store, CachedFile, pause_s=0):
-        for row in batch:
-            kind, below, _ = cached_files.split_key(row.path)[1].partition("/")
-            sums.cached_by_kind.setdefault(kind if below else "lists", Sum()).add(row.size)
+    for totals in await hub.upstreams.cache_totals(hub.clock):
+        for folder, counts in totals.by_folder.items():
+            kind = folder.removesuffix("/") if folder.endswith("/") else "lists"
+            total = sums.cached_by_kind.setdefault(kind, Sum())
+            total.count += counts.files
+            total.size += counts.size
     return sums
 
 

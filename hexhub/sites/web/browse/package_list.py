@@ -13,6 +13,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
 from hexhub.search.names import NameQuery
@@ -65,7 +66,7 @@ async def index(call: Call) -> StreamResponse:
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
     docs = (await lists.docs(text, limit=5)).hits if text and page == 1 else []
-    cached: list[cached_lists.CachedPackage] = []
+    cached: list[CachedPackage] = []
     others: list[str] = []
     in_cache = cached_search.CachedResults()
     if PUBLIC in lists.repositories and text:
@@ -129,9 +130,7 @@ def _apply_filters(text: str, submitted: dict[str, str], sort: str) -> Response:
     return pages.redirect(f"/packages?{query}" if query else "/packages", status=302)
 
 
-def _names(
-    cached: list[cached_lists.CachedPackage], others: list[str], wanted: NameQuery
-) -> list[str]:
+def _names(cached: list[CachedPackage], others: list[str], wanted: NameQuery) -> list[str]:
     """Merge upstream names by relevance, so that a match in a description follows those in names."""
     return sorted([*(each.name for each in cached), *others], key=wanted.rank)
 
