@@ -547,7 +547,7 @@ async def test_quota_evicts_nothing_that_cannot_be_fetched_again(world):
     for node, remaining in ((outside, []), (inside, ["1.0.0"])):
         mirror = node.hub.hub.mirror
         mirror.quota.limit = 1
-        await mirror._enforce_quota()
+        await mirror.eviction.enforce_quota()
         assert list(mirror.index.tarballs("oak")) == remaining
 
 
