@@ -152,8 +152,8 @@ def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
     for use in uses:
         if (row := tx.get(CachedFile, use.path)) is not None:
             tx.put(use)
-            if row.is_fill:
-                tx.put(msgspec.structs.replace(row, is_fill=False))
+            if row.is_fill:  # it becomes an ordinary file, which no report counts as read ahead
+                tx.put(msgspec.structs.replace(row, is_fill=False, read_ahead_at=None))
 
 
 def prefetch_mark(view: View, upstream: str, path: str) -> PrefetchedFile | None:

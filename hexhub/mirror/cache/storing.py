@@ -93,6 +93,8 @@ class FileStorer:
             raise
         row = self._with_origin(self._row_of(path, fetched, self._now(), verified), policy)
         await self._store_and_index(row, fetched.held, old, settle, early=policy.early)
+        if policy.is_fill:  # it must not displace the files that clients use
+            self._small.discard(row.checksum)
         if lost and old is not None:
             self._storage.damage.discard(old.checksum)
         return row

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, OrderedDict
-from collections.abc import AsyncIterator, Callable, Container
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Callable
 from datetime import datetime, timedelta
 from enum import IntEnum, auto
+
+import msgspec
 
 from cluster import Change
 from hexhub.derived import table_scans
@@ -38,8 +39,7 @@ class Priority(IntEnum):
     RETRY = auto()
 
 
-@dataclass(frozen=True, slots=True)
-class _Incomplete:
+class _Incomplete(msgspec.Struct, frozen=True, gc=False):
     pending: int
     failed: int
     excluded: int
@@ -72,6 +72,8 @@ class Coverage:
         """Set when `update` has work."""
         self.has_work = asyncio.Event()
         """Set when a package enters the queue."""
+        self.running: set[str] = set()
+        """The packages that the fill works on. It examines each afterward."""
         self.reset()
         index.watchers.append(self._note_file)
         self.close = index.store.subscribe(self._note_rows)
@@ -125,15 +127,16 @@ class Coverage:
                 return
             await self._note_list(versions := lists.versions)
             self._note_due()
-            names, self._dirty = self._dirty, set()
+            names = self._dirty - self.running if self.is_known else self._dirty
             for number, name in enumerate(sorted(names), 1):
                 if self._versions is not versions:  # after a reset
                     return
-                await self.examine(name)
+                if name in self._dirty:
+                    await self.examine(name)
                 if number % BATCH_PACKAGES == 0:
                     await asyncio.sleep(0)
             self.is_known = self._versions is versions
-            if self.is_known and not self.missing[Cause.PENDING]:
+            if self.is_known and not self.missing[Cause.PENDING] and not self.running:
                 self.complete_at = lists.as_of
 
     async def _note_list(self, new: ListEntries) -> None:
@@ -230,10 +233,10 @@ class Coverage:
         """Whether any package awaits the fill."""
         return any(self._queues.values())
 
-    def next_package(self, running: Container[str]) -> str | None:
+    def next_package(self) -> str | None:
         """Return the next package. It stays in the queue until `examine` finds nothing to do."""
         for queue in self._queues.values():
-            if name := next((each for each in queue if each not in running), None):
+            if name := next((each for each in queue if each not in self.running), None):
                 return name
         return None
 

@@ -49,7 +49,7 @@ class Fill:
         self._allowance = allowance
         self._coordinator = coordinator
         self._now = clock.now
-        self._running: set[str] = set()
+        self._running = coverage.running
         self._is_stopping = False
         self._failures: Counter[str] = Counter()
         self._paused: tuple[datetime, str] | None = None
@@ -83,7 +83,7 @@ class Fill:
                 coverage.has_work.clear()
                 self._is_stopping |= not self._coordinator.is_refresher()
                 while len(turns) < WORKERS and not self._is_stopping:
-                    if (name := coverage.next_package(self._running)) is None:
+                    if (name := coverage.next_package()) is None:
                         break
                     self._running.add(name)
                     turns.add(turn := asyncio.create_task(self._turn(name)))
@@ -99,6 +99,7 @@ class Fill:
                 turn.cancel()
             await asyncio.gather(*turns, return_exceptions=True)
             self._running.clear()
+            coverage.changed.set()
 
     async def _turn(self, name: str) -> None:
         coverage, attempts = self._coverage, Attempts()

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum, auto
+
+import msgspec
 
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError
@@ -33,8 +35,7 @@ class Cause(StrEnum):
     EXCLUDED = auto()
 
 
-@dataclass(frozen=True, slots=True)
-class Gap:
+class Gap(msgspec.Struct, frozen=True, gc=False):
     """If the cached entry cannot verify a tarball, that `awaits_entry` and shares its `failure`."""
 
     path: str
@@ -176,4 +177,6 @@ def _apply_failures(found: PackageGaps, failures: Mapping[str, FillFailure], ent
         own = failures.get(gap.path)
         if gap.path in pending and (failure := of_entry if gap.awaits_entry else own):
             reason = own.reason if own else f"{entry}: {failure.reason}"
-            found.gaps[at] = replace(gap, cause=Cause.FAILED, reason=reason, failure=failure)
+            found.gaps[at] = msgspec.structs.replace(
+                gap, cause=Cause.FAILED, reason=reason, failure=failure
+            )

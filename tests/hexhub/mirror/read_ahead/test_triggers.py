@@ -157,7 +157,7 @@ async def test_a_cluster_downloads_once_and_any_node_clears_the_mark(world):
     world.upstream.publish("web", "1.0.2")
     await follow(world, *nodes)
     await eventually(
-        lambda: all("429" in str(mirror_of(n).upstream.read_ahead_obstacle) for n in nodes)
+        lambda: all("429" in str(mirror_of(n).upstream.background_obstacle()) for n in nodes)
     )
 
 
