@@ -57,6 +57,8 @@ POLLS = ("names", "versions")
 STARTUP_CHECKS_S = 70
 """The integrity checks begin a minute after a start. They are not part of the idle cost."""
 STUCK_S = 300
+FILL_SAMPLE_S = 0.05
+"""The usual probes would add a tenth to the CPU time of the fill."""
 
 
 def read_status(node: BenchNode) -> dict[str, Any]:
@@ -123,9 +125,9 @@ class Run:
         return node
 
     @contextmanager
-    def _phase(self, name: str) -> Iterator[Phase]:
+    def _phase(self, name: str, sample_s: float = phase_monitor.SAMPLE_S) -> Iterator[Phase]:
         print(f"{name} (process {self._node.process.pid})", file=sys.stderr)
-        with phase_monitor.monitoring(self._node) as self.phases[name]:
+        with phase_monitor.monitoring(self._node, sample_s) as self.phases[name]:
             yield self.phases[name]
         print(f"  {self.phases[name]}", file=sys.stderr)
 
@@ -150,7 +152,7 @@ class Run:
         if baseline.faults:
             sys.exit(f"the upstream lacks files: {baseline.faults[0]}")
         wait_until_idle(self._node, 1)
-        with self._phase("fill") as phase:
+        with self._phase("fill", FILL_SAMPLE_S) as phase:
             self._node.run("mirror", "complete", "on")
             files = self._wait_until_complete()
             wait_until_idle(self._node, 1)

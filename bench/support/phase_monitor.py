@@ -57,14 +57,14 @@ def wait_until_idle(node: BenchNode, window_s: float) -> None:
     print(f"warning: the node is still busy after {PATIENCE_S:.0f} s", file=sys.stderr)
 
 
-def _watch(node: BenchNode, phase: Phase, done: threading.Event) -> None:
+def _watch(node: BenchNode, phase: Phase, done: threading.Event, sample_s: float) -> None:
     with closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=600)) as connection:
         used_s, due = cpu_s(node), 0.0
-        while not done.wait(SAMPLE_S):
+        while not done.wait(sample_s):
             if is_due := time.monotonic() >= due:
                 due = time.monotonic() + IDLE_PROBE_S
                 phase.heap = max(phase.heap, node.memory()[0])
-            if is_due or cpu_s(node) - used_s > SAMPLE_S * BUSY_SHARE:
+            if is_due or cpu_s(node) - used_s > sample_s * BUSY_SHARE:
                 began, loop_s = time.monotonic(), _loop_s(node)
                 connection.request("GET", "/health/live", headers={"User-Agent": "bench"})
                 connection.getresponse().read()
@@ -74,11 +74,11 @@ def _watch(node: BenchNode, phase: Phase, done: threading.Event) -> None:
 
 
 @contextmanager
-def monitoring(node: BenchNode) -> Iterator[Phase]:
-    """Measure the block. The CPU time includes the probes."""
+def monitoring(node: BenchNode, sample_s: float = SAMPLE_S) -> Iterator[Phase]:
+    """Measure the block. The CPU time includes the probes, and a stall can be `sample_s` longer."""
     phase, done, began, before = Phase(), threading.Event(), time.monotonic(), cpu_s(node)
     with ThreadPoolExecutor(1) as pool:
-        watcher = pool.submit(_watch, node, phase, done)
+        watcher = pool.submit(_watch, node, phase, done, sample_s)
         try:
             yield phase
         finally:

@@ -102,12 +102,12 @@ class MirrorCollector(Collector):
 
 
 def _collect_complete(status: Status) -> Iterator[Metric]:
-    if status.state is State.OFF:
-        return
+    """The metrics have no samples while the setting is off, so that no alert on their age fires."""
+    is_on = status.state is not State.OFF
     files = GaugeMetricFamily(
         "hexhub_mirror_complete_files", "Files that the upstream lists, by state.", labels=["state"]
     )
-    for state in ("stored", "pending", "failed", "excluded"):
+    for state in ("stored", "pending", "failed", "excluded") if is_on else ():
         files.add_metric([state], getattr(status, state))
     yield files
     for name, meaning, value in (
@@ -120,4 +120,5 @@ def _collect_complete(status: Status) -> Iterator[Metric]:
         ("remaining_seconds", "Estimated time until no file is pending.", status.remaining_seconds),
         ("degraded", "1 while the complete mirror stays incomplete.", status.is_degraded),
     ):
-        yield GaugeMetricFamily(f"hexhub_mirror_complete_{name}", meaning, value=float(value or 0))
+        sample = float(value or 0) if is_on else None
+        yield GaugeMetricFamily(f"hexhub_mirror_complete_{name}", meaning, value=sample)

@@ -184,12 +184,12 @@ class Mirror:
         index, cache, files, poller = self.index, self.cache, self.verified, self.poller
         finder = GapFinder(index, files, self.names, self.verdicts, self.installers)
         coverage = Coverage(index, files, finder, self.names, self.active_rules, clock.now)
-        allowance = FillAllowance(self.upstream, index, poller, mode, read_ahead)
+        allowance = FillAllowance(self.upstream, index, poller, mode, self.coordinator, read_ahead)
         downloader = BudgetedDownloader(index, cache, self.names, allowance)
         packages = PackageFill(
             index, cache, files, poller, self.verdicts, self.installers, downloader
         )
-        fill = Fill(index, coverage, packages, allowance, self.coordinator, clock)
+        fill = Fill(index, coverage, packages, allowance, clock)
         return CompleteMirror(
             index,
             self.totals,

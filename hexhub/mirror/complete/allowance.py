@@ -7,6 +7,7 @@ from contextlib import AbstractAsyncContextManager
 from hexhub.mirror.background.allowance import Allowance
 from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -23,12 +24,14 @@ class FillAllowance:
         index: CacheIndex,
         poller: ListPoller,
         mode: CompleteMode,
+        coordinator: Coordinator,
         read_ahead: Allowance,
     ) -> None:
         self._upstream = upstream
         self._index = index
         self._poller = poller
         self._mode = mode
+        self._coordinator = coordinator
         self._is_volume_full = read_ahead.is_volume_full
         self.quota = read_ahead.quota
 
@@ -57,7 +60,8 @@ class FillAllowance:
         """Whether a download may start now. Without a quorum, its row could not be written."""
         if not self._mode.is_active or self.obstacle or self._index.backlog >= BACKLOG_MAX:
             return False
-        return await self.lack_of_space() is None
+        # A member that returns takes over immediately, and both must not download.
+        return self._coordinator.is_refresher() and await self.lack_of_space() is None
 
     def spend(self, size: int) -> None:
         """The number of connections is the only limit."""

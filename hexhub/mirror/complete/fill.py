@@ -12,7 +12,6 @@ from hexhub.derived import table_scans
 from hexhub.domain.operations import complete_mirror
 from hexhub.mirror.background.downloader import Postponed
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.complete.allowance import FillAllowance
 from hexhub.mirror.complete.coverage import Coverage, Priority
 from hexhub.mirror.complete.gaps import Cause, Gap
@@ -39,7 +38,6 @@ class Fill:
         coverage: Coverage,
         packages: PackageFill,
         allowance: FillAllowance,
-        coordinator: Coordinator,
         clock: Clock,
     ) -> None:
         self._index = index
@@ -47,7 +45,6 @@ class Fill:
         self._coverage = coverage
         self._packages = packages
         self._allowance = allowance
-        self._coordinator = coordinator
         self._now = clock.now
         self._running = coverage.running
         self._is_stopping = False
@@ -81,7 +78,6 @@ class Fill:
         try:
             while True:
                 coverage.has_work.clear()
-                self._is_stopping |= not self._coordinator.is_refresher()
                 while len(turns) < WORKERS and not self._is_stopping:
                     if (name := coverage.next_package()) is None:
                         break

@@ -142,6 +142,7 @@ class ListPoller:
     def held_until(self, row: CachedFile, agreement: Agreement | None) -> datetime | None:
         """Return until when the complete mirror may store new tarballs before their entry."""
         if agreement is None or not agreement.only_lacks_releases or not self._mode.is_active:
+            self._held_since.pop((row.path, row.checksum), None)
             return None
         now = self._now()
         # A further release does not extend the hold of the same copy.
