@@ -1,6 +1,6 @@
 """Benchmark the real `mix deps.get` and `rebar3 get-deps`: no mirror, nginx, one node and three.
 
-    python -m bench.mirror.deps_get [--delays-ms 100] [--rounds 3]
+    python -m bench.mirror.deps_get [--delays-ms 100] [--rounds 3] [--only WORDS] [--complete]
 
 Every run installs a `sample_project` with an empty client cache, as in CI. The upstream is a signed
 mock that delays each response by one round trip, and the first on a connection by two more, for TCP
@@ -8,6 +8,9 @@ and TLS. It has no bandwidth limit. Hubs serve `/repo` with the rule `advisory h
 run behind the generated HAProxy file. nginx verifies nothing. One caches for an hour, and so installs
 the old versions after new releases. The other revalidates entries after two minutes, like the hub.
 At least 130 s pass before the cached install, and between the new releases and their install.
+
+`--complete` measures only first installs, from complete mirrors whose clocks advanced by a day after
+the fill. The upstream then lists only the projects' packages.
 
 Needs nginx and haproxy. Prefers the current clients that `scripts/test.sh --gate` installs, in
 PROGRAMS_DIR or .venv/programs, to those on PATH. It takes about 20 minutes.
@@ -29,22 +32,30 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 from statistics import median
 
-from bench.mirror import repeated_requests
+from bench.mirror import complete, repeated_requests
 from bench.mirror.installs import PAUSE_S, Deployment
 from bench.mirror.sample_project import Project, upstream_files
-from bench.support import mock_upstream, nginx, tables
+from bench.support import mock_upstream, nginx, phase_monitor, tables
 from bench.support.mock_upstream import MockUpstream
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.crypto import signing_key
 from tests.end_to_end.mix import mix_home
+from tests.support.shared_clock import SharedClock
 
 COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}
 INSTALLED = {"mix": "deps/{0}/mix.exs", "rebar3": "_build/default/lib/{0}/src/{0}.app.src"}
 FIRST, CACHED, UPDATED = "first install", "cached", "new releases"
 REPLICATION_S = 0.3
 """A hub's background writes must not delay the next run."""
+CLOCK_STEPS = (timedelta(days=1), *[timedelta(minutes=5)] * 3)
+"""A hub revalidates one batch of due entries per step. The last leaves none of them fresh."""
+
+Times = dict[str, dict[str, list[float]]]
+"""The seconds of each round, by row and server."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +65,7 @@ class Server:
     public_key: str
     upstream: MockUpstream
     sees_releases: bool = True
+    hub: Deployment | None = None
 
 
 def select_clients() -> None:
@@ -119,9 +131,14 @@ def start_nginx(stack: ExitStack, folder: Path, upstream: MockUpstream, entry_li
     return stack.enter_context(nginx.serving(folder, locations, http)).url
 
 
-def start_servers(stack: ExitStack, files: Mapping[str, bytes], public_key: str) -> list[Server]:
+def start_servers(
+    stack: ExitStack,
+    folder: Path,
+    files: Mapping[str, bytes],
+    public_key: str,
+    settings: Mapping[str, str],
+) -> list[Server]:
     """Start the upstream, which is the first server, and its mirrors."""
-    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
     upstream = stack.enter_context(mock_upstream.serving(files, 0, handshakes=True))
     hourly, fresh = (start_nginx(stack, folder / each, upstream, each) for each in ("1h", "2m"))
     servers = [
@@ -130,12 +147,35 @@ def start_servers(stack: ExitStack, files: Mapping[str, bytes], public_key: str)
         Server("nginx, 2 minutes", fresh, public_key, upstream),
     ]
     (folder / "upstream.pem").write_text(public_key)
-    settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
+    settings = {**settings, "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
     for count, label in ((1, "one node"), (3, "three nodes")):
         hub = Deployment(folder / str(count), count, upstream, files, settings)
         key = repeated_requests.start(stack, hub).nodes[0].get("/repo/public_key").decode()
-        servers.append(Server(label, f"{hub.url}/repo", key, upstream))
+        servers.append(Server(label, f"{hub.url}/repo", key, upstream, hub=hub))
     return servers
+
+
+def fill_and_age(hubs: Sequence[Deployment], clock: SharedClock) -> None:
+    """Complete the mirrors, and let a day pass. They then send the revalidations that are due."""
+    for hub in hubs:
+        hub.nodes[0].run("mirror", "complete", "on")
+    members = [node for hub in hubs for node in hub.nodes]
+    for node in members:
+        if (status := complete.wait_until_complete(node))["failed"] > 1:  # Hex's own archive
+            sys.exit(f"the mirror lacks files: {status['summary']}")
+    for hub in hubs:
+        hub.nodes[0].run("cluster", "status", "--wait")
+    for step in CLOCK_STEPS:
+        as_of = SYSTEM_CLOCK.now() + clock.advance(step)
+        for node in members:
+            complete.wait_until_complete(node, as_of=as_of - timedelta(minutes=1))
+        for node in members:
+            phase_monitor.wait_until_idle(node, 1)
+
+
+def label_of(client: str, locked: bool, delay_ms: int) -> str:
+    """Return the name of a case in the tables."""
+    return f"{client}, {'lock file' if locked else 'no lock file'}, {delay_ms} ms"
 
 
 def measure(
@@ -145,24 +185,38 @@ def measure(
     due: dict[Project, float],
     pause_s: int,
     updates: Mapping[Project, Project] | None = None,
-) -> list[tuple[str, ...]]:
-    """Install each project through each server when it is `due`, and return the table's rows."""
-    rows: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+) -> Times:
+    """Install each project through each server when it is `due`."""
+    rows: Times = defaultdict(lambda: defaultdict(list))
     for project, delay_ms in cases:
         time.sleep(max(0, due.get(project, 0) - time.monotonic()))
-        lock = "lock file" if project.locked else "no lock file"
-        row = rows[f"{state}: {project.client}, {lock}, {delay_ms} ms"]
+        row = rows[f"{state}: {label_of(project.client, project.locked, delay_ms)}"]
         for server in random.sample(servers, len(servers)):
             server.upstream.delay_s.value = delay_ms / 1000
             server.upstream.disconnect()
             current = updates[project] if updates and server.sees_releases else project
-            row[server.label].append(install(current, server))
+            before = server.upstream.requests.value
+            row[server.label].append(seconds := install(current, server))
+            requests = server.upstream.requests.value - before
+            print(f"{server.label}: {seconds:.1f} s, {requests} upstream requests", file=sys.stderr)
             time.sleep(REPLICATION_S)
         due[project] = time.monotonic() + pause_s
-    return [
-        (label, *(f"{median(row[each.label]):.1f}" for each in servers))
-        for label, row in rows.items()
-    ]
+    return rows
+
+
+def show(times: Times, servers: Sequence[Server], baseline: Server | None = None) -> None:
+    """Print the medians. A hub's cell also has the median of its ratios to a `baseline`."""
+
+    def cell(row: Mapping[str, list[float]], server: Server) -> str:
+        text = f"{median(row[server.label]):.1f}"
+        if baseline is None or server.hub is None:
+            return text
+        pairs = zip(row[server.label], row[baseline.label], strict=True)
+        return f"{text} ({median(own / other for own, other in pairs):.2f})"
+
+    head = ("seconds (times nginx)" if baseline else "seconds", *(each.label for each in servers))
+    rows = ((label, *(cell(row, each) for each in servers)) for label, row in times.items())
+    tables.show(head, rows)
 
 
 def main() -> None:
@@ -170,31 +224,51 @@ def main() -> None:
     parser.add_argument("--delays-ms", type=int, nargs="+", default=[100])
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--pause-s", type=int, default=PAUSE_S)
+    parser.add_argument("--only", default="", help='cases that contain this, such as "mix, lock"')
+    parser.add_argument("--complete", action="store_true")
     options = parser.parse_args()
     select_clients()
     key = signing_key.generate()
     kinds = itertools.product(range(options.rounds), COMMANDS, (True, False), options.delays_ms)
     cases = [
-        (Project(f"app{number}", client, key, locked=locked), delay_ms)
+        (Project(f"app{number}", client, key, locked=locked, complete=options.complete), delay_ms)
         for number, (_, client, locked, delay_ms) in enumerate(kinds)
+        if options.only in label_of(client, locked, delay_ms)
     ]
-    warm_ups = [Project(f"warm{client}", client, key, locked=True) for client in COMMANDS]
-    files = upstream_files([*warm_ups, *(project for project, _ in cases)], key)
+    if not cases:
+        parser.error("no case matches --only")
+    projects = [project for project, _ in cases]
+    warm_mix = Project("warmmix", "mix", key, locked=True)
+    warm_rebar3 = Project("warmrebar3", "rebar3", key, locked=True, complete=options.complete)
+    warm_ups = [warm_mix, warm_rebar3]
+    if options.complete:  # no mirror serves the first warm-up, so the fill can omit it
+        files = upstream_files([warm_rebar3, *projects], key, others=0) | warm_mix.files
+    else:
+        files = upstream_files([*warm_ups, *projects], key)
     with ExitStack() as stack:
-        servers = start_servers(stack, files, signing_key.public_key_pem(key).decode())
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
+        clock = SharedClock(folder / "clock") if options.complete else None
+        public_key = signing_key.public_key_pem(key).decode()
+        servers = start_servers(stack, folder, files, public_key, clock.settings if clock else {})
+        if clock:
+            fill_and_age([each.hub for each in servers if each.hub], clock)
         for project in warm_ups:  # loads the clients into the page cache
             install(project, servers[0])
         for server in servers:
-            asyncio.run(repeated_requests.download(server.url, warm_ups[-1]))
+            asyncio.run(repeated_requests.download(server.url, warm_rebar3))
         due: dict[Project, float] = {}
-        rows = measure(FIRST, cases, servers, due, options.pause_s)
-        rows += measure(CACHED, cases, servers, due, options.pause_s)
-        updates = {project: project.updated() for project, _ in cases}
+        if options.complete:
+            servers = [each for each in servers if each.sees_releases]  # one empty nginx suffices
+            show(measure(FIRST, cases, servers, due, 0), servers, baseline=servers[1])
+            return
+        times = measure(FIRST, cases, servers, due, options.pause_s)
+        times |= measure(CACHED, cases, servers, due, options.pause_s)
+        updates = {project: project.updated() for project in projects}
         later = upstream_files([*warm_ups, *updates.values()], key)
         servers[0].upstream.publish(dict(later.items() - files.items()))
         time.sleep(options.pause_s)
-        rows += measure(UPDATED, cases, servers, due, options.pause_s, updates)
-    tables.show(("seconds", *(each.label for each in servers)), rows)
+        times |= measure(UPDATED, cases, servers, due, options.pause_s, updates)
+    show(times, servers)
 
 
 if __name__ == "__main__":

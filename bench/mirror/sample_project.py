@@ -64,9 +64,15 @@ class Pin:
 
 
 class Project:
-    """A copy of the graph whose package names begin with `prefix`, so that no server has them."""
+    """A copy of the graph whose package names begin with `prefix`, so that no server has them.
 
-    def __init__(self, prefix: str, client: str, key: RSAPrivateKey, *, locked: bool) -> None:
+    With `complete`, the releases that no client installs have tarballs too, without any data.
+    """
+
+    def __init__(
+        self, prefix: str, client: str, key: RSAPrivateKey, *, locked: bool, complete: bool = False
+    ) -> None:
+        self._is_complete = complete
         self.client, self.locked, self._prefix, self._key = client, locked, prefix, key
         self.files: dict[str, bytes] = {}
         self.entries: dict[str, wire.VersionsEntry] = {}
@@ -99,6 +105,8 @@ class Project:
             inner, outer = rng.randbytes(32), rng.randbytes(32)
             if version in (pinned, versions[-1]):  # a mirror may read the newest one ahead
                 inner, outer = self._add_tarball(name, version, needs, rng.randbytes(size))
+            elif self._is_complete:
+                inner, outer = self._add_tarball(name, version, needs, b"")
             if version == pinned and level is not None:
                 self.pins[name] = Pin(version, inner.hex(), outer.hex(), needs, level)
             wanted = REQUIREMENT if count - index <= 8 else f"~> 0.{index // 8} or {REQUIREMENT}"
@@ -209,10 +217,12 @@ def _rebar_lock(pins: Sequence[tuple[str, Pin]]) -> dict[str, str]:
     return {"rebar.lock": f'{{"1.2.0",[{locks}]}}.\n{hashes}.\n'}
 
 
-def upstream_files(projects: Sequence[Project], key: RSAPrivateKey) -> dict[str, bytes]:
-    """Return the files of an upstream that has these projects' packages."""
+def upstream_files(
+    projects: Sequence[Project], key: RSAPrivateKey, others: int = mock_upstream.LISTED
+) -> dict[str, bytes]:
+    """Return the files of an upstream that has these projects' packages, and lists `others`."""
     files = mock_upstream.build_lists(
-        [each for one in projects for each in one.entries.values()], key
+        [each for one in projects for each in one.entries.values()], key, others
     )
     files["/installs/hex-1.x.csv"] = b"2.0.0,%s,1.0.0\n" % (b"0" * 128)  # Hex's update check
     files["/installs/hex-1.x.csv.signed"] = b"AAAA"

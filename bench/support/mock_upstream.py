@@ -86,10 +86,12 @@ def build(
     return files | build_lists(entries, key)
 
 
-def build_lists(listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey) -> dict[str, bytes]:
-    """Return `/names` and `/versions` with these packages, and as many others as hex.pm has."""
+def build_lists(
+    listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey, others: int = LISTED
+) -> dict[str, bytes]:
+    """Return `/names` and `/versions` with these packages, and with others that have no files."""
     rng, files, entries = random.Random(1), {}, list(listed)
-    for _ in range(LISTED):
+    for _ in range(others):
         versions = {f"{rng.randrange(2)}.{rng.randrange(9)}.{rng.randrange(5)}" for _ in range(11)}
         entries.append(wire.VersionsEntry(f"other_{rng.getrandbits(40):x}", (*sorted(versions),)))
     entries.sort(key=lambda entry: entry.name)
