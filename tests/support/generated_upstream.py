@@ -173,6 +173,7 @@ class _Server:
             "packages": len(packages),
             "files": len(packages) + sum(map(len, packages.values())),
             "requests": self._requests,
+            "tarballs": self._tarballs,
             "held": +self._held,
             "peak": self._peak,
         }
@@ -256,7 +257,8 @@ class GeneratedUpstream:
     def stats(self):
         """Return the numbers of listed `packages` and `files`, and of `requests` by directory.
 
-        `held` and `peak` count the held and the most concurrent requests by Authorization header.
+        `tarballs` counts toward `tarballs_max`. `held` and `peak` count the held and the most
+        concurrent requests by Authorization header.
         """
         return self._call("stats")
 
