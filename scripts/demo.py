@@ -1,7 +1,7 @@
 """Show a three-node hub that keeps working without its upstream and its leader.
 
-A fourth node is the upstream, in place of hex.pm. All nodes listen on free loopback ports, and
-store their data in a temporary directory, which is removed at the end. Each step is verified.
+A static repository is the upstream, in place of hex.pm. All servers listen on free loopback ports,
+and store their data in a temporary directory, which is removed at the end. Each step is verified.
 """
 
 from __future__ import annotations
@@ -18,41 +18,39 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from scripts.demo_nodes import Node, copy_program
+from scripts.demo_upstream import Upstream
 from scripts.sample_packages import pack
 from scripts.temporary_hub import StepFailed, reserve_port, wait_for
 
 USER = "demo"
-ELECTION_TIMEOUT_S = 60
+ELECTION_TIMEOUT_S = FILL_TIMEOUT_S = 60
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
-def create_nodes(root: Path, cleanup: ExitStack, password: str) -> list[Node]:
-    """Return the upstream, and then the three members."""
+def create_nodes(root: Path, cleanup: ExitStack, password: str) -> tuple[Upstream, list[Node]]:
+    """Return the upstream and the three members."""
     copy_program(root)
     with ExitStack() as held:  # until all are chosen, so that none repeats
-        ports = [held.enter_context(reserve_port()) for _ in range(8)]
-    upstream, *members = nodes = [
+        ports = [held.enter_context(reserve_port()) for _ in range(7)]
+    upstream = Upstream(root, cleanup, ports.pop())
+    members = [
         Node(name, root, cleanup, (ports.pop(), ports.pop()))
-        for name in ("upstream", "node1", "node2", "node3")
+        for name in ("node1", "node2", "node3")
     ]
-    administrator = {
+    shared = {
         "HEXHUB_ADMIN_USER": USER,
         "HEXHUB_ADMIN_EMAIL": "demo@example.com",
         "HEXHUB_ADMIN_PASSWORD": password,
-    }
-    upstream.settings |= administrator | {"HEXHUB_UPSTREAM_ENABLED": "false"}
-    shared = administrator | {
         "HEXHUB_URL": members[0].hub.url,
         "HEXHUB_SECRET_KEY_BASE": secrets.token_hex(48),
         "HEXHUB_CLUSTERING_ENABLED": "true",
         "HEXHUB_CLUSTER_NODES": ",".join(each.address for each in members),
-        "HEXHUB_UPSTREAM_URL": upstream.hub.url,
-        "HEXHUB_UPSTREAM_REPO_URL": f"{upstream.hub.url}/repo",
-        "HEXHUB_UPSTREAM_PUBLIC_KEY_FILE": str(root / "upstream.pem"),
+        "HEXHUB_UPSTREAM_URL": upstream.url,
+        "HEXHUB_UPSTREAM_PUBLIC_KEY_FILE": str(upstream.key_file),
     }
     for each in members:
         each.settings |= shared
-    return nodes
+    return upstream, members
 
 
 def start(*nodes: Node) -> None:
@@ -81,15 +79,30 @@ def create_key(node: Node) -> str:
     return str(json.loads(node.hub.command("key", "create", "demo", *options))["secret"])
 
 
-def run_steps(upstream: Node, members: Sequence[Node]) -> Iterator[str]:
-    """Yield each step's result after verifying it. Raises StepFailed."""
-    slugs, invoices, storefront = samples = list(map(pack, ("slugs", "invoices", "storefront")))
+def complete_mirror(members: Sequence[Node]) -> int:
+    """Return the number of files once every member has them all. Raises StepFailed."""
     first = members[0]
-    start(upstream)
-    upstream.publish(slugs, create_key(upstream))
-    key_file = Path(first.settings["HEXHUB_UPSTREAM_PUBLIC_KEY_FILE"])
-    key_file.write_bytes(upstream.download("/repo/public_key"))
-    yield "Started an upstream, in place of hex.pm, with the public package slugs"
+    first.hub.command("mirror", "complete", "on")
+
+    def count_files() -> int:
+        status = json.loads(first.hub.command("mirror", "complete", "status", "--json"))
+        is_complete = status["state"] == "complete" and status["stored"] == status["files"]
+        return int(status["files"]) if is_complete else 0
+
+    if not (files := wait_for(count_files, FILL_TIMEOUT_S)):
+        raise StepFailed(first.hub.command("mirror", "complete", "status"))
+    first.hub.command("cluster", "status", "--wait")
+    return files
+
+
+def run_steps(upstream: Upstream, members: Sequence[Node]) -> Iterator[str]:
+    """Yield each step's result after verifying it. Raises StepFailed."""
+    samples = list(map(pack, ("slugs", "initials", "invoices", "storefront")))
+    slugs, initials, invoices, storefront = samples
+    first = members[0]
+    upstream.build([slugs, initials])
+    upstream.start()
+    yield "Started an upstream, in place of hex.pm, with the public packages slugs and initials"
 
     start(*members)
     yield f"Started three nodes, which elected {find_leader(members).name}"
@@ -105,10 +118,11 @@ def run_steps(upstream: Node, members: Sequence[Node]) -> Iterator[str]:
 
     for node in members:
         node.fetch(slugs, key, public_key)
-    first.hub.command("cluster", "status", "--wait")
     yield "Fetched slugs through the mirror; its signature and checksum are valid"
 
-    upstream.kill()
+    yield f"Turned on the complete mirror, which holds all {complete_mirror(members)} upstream files"
+
+    upstream.stop()
     yield "Stopped the upstream"
 
     killed = find_leader(members)
@@ -121,14 +135,19 @@ def run_steps(upstream: Node, members: Sequence[Node]) -> Iterator[str]:
         node.fetch(invoices, key, public_key)
     yield f"Fetched slugs and acme/invoices from {one.name} and {other.name}"
 
+    for node in survivors:
+        node.fetch(initials, key, public_key)
+    yield "Fetched initials, which nobody requested before the outage"
+
     one.publish(storefront, key)
     other.fetch(storefront, key, public_key)
     yield f"Published acme/storefront on {one.name}, and fetched it from {other.name}"
 
-    start(upstream, killed)
+    upstream.start()
+    start(killed)
     for sample in samples:
         killed.fetch(sample, key, public_key)
-    yield f"Restarted the upstream and {killed.name}, which serves all three packages"
+    yield f"Restarted the upstream and {killed.name}, which serves all four packages"
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -140,7 +159,7 @@ def main(arguments: Sequence[str]) -> int:
         signal.signal(number, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="hexhub-demo-") as root, ExitStack() as cleanup:
         try:
-            upstream, *members = create_nodes(Path(root), cleanup, password)
+            upstream, members = create_nodes(Path(root), cleanup, password)
             began = time.monotonic()
             for result in run_steps(upstream, members):
                 print(f"ok {time.monotonic() - began:5.2f} s  {result}", flush=True)

@@ -49,7 +49,7 @@ def test_the_demo_matches_the_readme_and_mix_compiles_its_packages(tmp_path, mac
                 line = process.stdout.readline()
                 assert line, process.stderr.read()
                 printed += line
-            assert "upstream" not in [each.name for each in nodes(ROOT / "data")]
+            assert not [each for each in nodes(ROOT / "data") if str(temporary) in each.data_dir]
             url, password = re.search(r"(http\S+)/login as demo, password (\w+)", printed).groups()
             body = '{"name": "mix", "permissions": [{"domain": "repositories"}]}'
             created = machine.run(
@@ -73,7 +73,7 @@ def test_the_demo_matches_the_readme_and_mix_compiles_its_packages(tmp_path, mac
 
 
 @pytest.mark.mix
-@pytest.mark.parametrize("name", ["slugs", "invoices"])
+@pytest.mark.parametrize("name", ["slugs", "initials", "invoices"])
 def test_a_sample_has_the_metadata_that_mix_builds(tmp_path, machine, name):
     machine.run(f"cp -r {EXAMPLES / name} . && cd {name} && mix hex.build -o ../built.tar")
     ours, built = map(tarball.read, (pack(name).tarball, (tmp_path / "built.tar").read_bytes()))
@@ -82,13 +82,16 @@ def test_a_sample_has_the_metadata_that_mix_builds(tmp_path, machine, name):
 
 
 def test_a_wrong_result_fails_the_demo(tmp_path, monkeypatch, capsys):
-    def steps(upstream, _members):
-        demo.start(upstream)
-        sample, key = pack("slugs"), demo.create_key(upstream)
-        upstream.publish(sample, key)
+    def steps(upstream, members):
+        sample, node = pack("slugs"), members[0]
+        upstream.build([sample])
+        upstream.start()
+        del node.settings["HEXHUB_CLUSTERING_ENABLED"], node.settings["HEXHUB_CLUSTER_NODES"]
+        demo.start(node)
+        key = demo.create_key(node)
         with pytest.raises(StepFailed, match="invalid registry entry"):
-            upstream.fetch(sample, key, signing_key.public_key_pem(signing_key.generate()))
-        upstream.fetch(replace(sample, tarball=b"other"), key, upstream.download("/public_key"))
+            node.fetch(sample, key, signing_key.public_key_pem(signing_key.generate()))
+        node.fetch(replace(sample, tarball=b"other"), key, node.download("/repo/public_key"))
         yield "Fetched"
 
     monkeypatch.setattr(demo, "run_steps", steps)
