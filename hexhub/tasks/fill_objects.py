@@ -91,7 +91,8 @@ class FillObjects:
     @property
     def _destination(self) -> PeerStorage | ReplicaBucketStorage | None:
         storage = self._backfill.storage if self._backfill else None
-        return None if storage is None or fetches_on_demand(storage) else storage
+        is_alone = len(self._members) < 2  # it has nothing to copy, and the scrub finds a loss
+        return None if storage is None or is_alone or fetches_on_demand(storage) else storage
 
     def _changed(self, change: Change) -> None:
         destination, cache = self._destination, self._layers.bucket_cache

@@ -54,7 +54,7 @@ class RefreshSchedule:
                 self._changed.update(row.path for row in rows)
         paths, self._changed = self._changed, set()
         paths.update(path for path, at in self._due_at.items() if at <= now)
-        for count, path in enumerate(paths, 1):
+        for count, path in enumerate(sorted(paths), 1):
             await self.examine(path, now)
             if count % BATCH_ROWS == 0:
                 await asyncio.sleep(0)

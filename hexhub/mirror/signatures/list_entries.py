@@ -34,6 +34,7 @@ class ListEntries(Mapping[str, bytes]):
                 order.pop()  # the last entry of a name wins
             order.append(index)
         self._payload = payload
+        self._last = 0
         self._names = "".join(map(names.__getitem__, order))
         self._name_offsets = array("I", accumulate((len(names[at]) for at in order), initial=0))
         self._starts = array("I", map(starts.__getitem__, order))
@@ -47,10 +48,21 @@ class ListEntries(Mapping[str, bytes]):
         return map(self._names.__getitem__, map(slice, offsets, offsets[1:]))
 
     def __getitem__(self, name: str) -> bytes:
-        index = bisect_left(range(len(self)), name, key=self._name_at)
-        if index == len(self) or self._name_at(index) != name:
-            raise KeyError(name)
+        index = self._find(name)
         return self._payload[self._starts[index] : self._stops[index]]
+
+    def _find(self, name: str) -> int:
+        """Callers repeat a name, or go through all in order, so the last result is a good guess."""
+        count, last = len(self), self._last
+        for index in range(last, min(last + 2, count)):
+            if self._name_at(index) == name:
+                break
+        else:
+            index = bisect_left(range(count), name, key=self._name_at)
+            if index == count or self._name_at(index) != name:
+                raise KeyError(name)
+        self._last = index
+        return index
 
     def proves_absent(self, name: str) -> bool:
         """Whether the upstream had no such package. `not in` is also true for an unchecked name."""
