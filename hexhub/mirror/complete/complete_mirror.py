@@ -57,6 +57,7 @@ class CompleteMirror:
         self._bytes = self._mean_size = 0
         self.mode = mode
         self.coverage = coverage
+        poller.on_finished = coverage.changed.set
 
     def tasks(self) -> list[Task]:
         """Return the task of every node, and that of the member which refreshes packages."""

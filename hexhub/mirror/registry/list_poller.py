@@ -92,6 +92,8 @@ class ListPoller:
         """Paths of the packages that clients requested. `PackageRefresher` removes them."""
         self.finished = asyncio.Event()
         """Set after each run of the task."""
+        self.on_finished: Callable[[], None] = lambda: None
+        """For a second task, because a task clears the event that wakes it."""
         self.on_confirmed: Callable[[datetime], None] = lambda as_of: None
         """Called after each poll, once the responses of changed packages are invalidated."""
 
@@ -206,6 +208,7 @@ class ListPoller:
             self._failing = True
         finally:
             self.finished.set()
+            self.on_finished()
 
     def _record_uses(self) -> None:
         served, self._served, now = self._served, set(), self._now()
