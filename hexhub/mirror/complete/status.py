@@ -66,7 +66,7 @@ class Status:
             left = describe_remaining(self.remaining_bytes, self.remaining_seconds)
             text += f", {left}" if left else ""
             text += f", {self.failed:,} failed" if self.failed else ""
-        return f"{text}; suspended: {self.reason}" if self.reason else text
+        return f"{text}; downloads are suspended: {self.reason}" if self.reason else text
 
 
 class Progress:
