@@ -47,7 +47,10 @@ def turn_on(options: Options, wait: bool, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
-    """Turn off the complete mirror, and delete the files that only it fetched."""
+    """Turn off the complete mirror, and delete the files that only it fetched.
+
+    An offline or paused hub deletes them when it resumes.
+    """
     if consent.confirm("the files that only the complete mirror fetched", as_json):
         _report(options, options.request("POST", PATH, body={"enabled": False}), False, as_json)
 

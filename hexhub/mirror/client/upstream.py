@@ -18,6 +18,7 @@ from contextlib import (
     nullcontext,
     suppress,
 )
+from datetime import datetime
 from functools import partial
 from typing import TypeVar, get_args
 
@@ -145,6 +146,12 @@ class Upstream:
     def name(self) -> str:
         """The name that identifies this upstream."""
         return self.settings.name
+
+    @property
+    def last_answer(self) -> datetime | None:
+        """When the repository last responded to a client's request, a poll or a background download."""
+        circuits = (self.circuit, self.list_circuit, self._read_ahead_circuit)
+        return max(filter(None, (each.last_answer for each in circuits)), default=None)
 
     def adjust(self, settings: UpstreamSettings) -> None:
         """Apply new settings. Requests in progress finish with the old ones."""

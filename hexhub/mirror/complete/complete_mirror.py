@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from hexhub.clock import Clock
 from hexhub.domain.operations import complete_mirror
@@ -24,9 +24,11 @@ DEGRADED_AFTER = timedelta(hours=1)
 FAILED_SHARE = 0.001
 """A public registry has a few broken files, which no operator can repair."""
 INSTALLERS_EVERY = timedelta(hours=1)
+INSTALLERS_RETRY = timedelta(minutes=10)
 COVERAGE_DEBOUNCE_S = 1.0
 FILL_EVERY_S = 5.0
 """How soon the fill resumes after a failover or an obstacle."""
+PAUSED = "the mirror is offline or paused, and serves only the files that were requested"
 NO_LISTS = "the upstream has no signed names and versions files; turn off the complete mirror"
 
 
@@ -53,7 +55,7 @@ class CompleteMirror:
         self._coordinator = coordinator
         self._now = clock.now
         self._progress = Progress(clock.now())
-        self._installers_at: datetime | None = None
+        self._installers_due = clock.now()
         self._bytes = self._mean_size = 0
         self.mode = mode
         self.coverage = coverage
@@ -77,7 +79,7 @@ class CompleteMirror:
 
     def note_setting(self) -> None:
         """React to a change of the setting."""
-        self._progress, self._installers_at = Progress(self._now()), None
+        self._progress, self._installers_due = Progress(self._now()), self._now()
         self.coverage.changed.set()
         self._poller.poll_soon()
 
@@ -107,10 +109,10 @@ class CompleteMirror:
             await self._fill.run()
 
     async def _refresh_installers(self) -> None:
-        at, now = self._installers_at, self._now()
-        if (at is None or abs(now - at) >= INSTALLERS_EVERY) and not self._allowance.obstacle:
-            self._installers_at = now
-            await self._installers.refresh_lists()
+        if self._now() >= self._installers_due and not self._allowance.obstacle:
+            errors = await self._installers.refresh_lists()
+            self._installers_due = self._now() + (INSTALLERS_RETRY if errors else INSTALLERS_EVERY)
+            await self._fill.record_installer_lists(errors, self._installers_due)
 
     def status(self) -> Status:
         """Return the state as this node sees it. This scans nothing."""
@@ -128,7 +130,7 @@ class CompleteMirror:
             stopped = complete_mirror.stop_reason(view)
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
         stopped = stopped if pending or failed else None
-        reason = stopped or self._allowance.obstacle
+        reason = PAUSED if self._index.is_offline() else stopped or self._allowance.obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
         return Status(
             state=State.FILLING if pending or not coverage.complete_at else State.COMPLETE,
@@ -152,5 +154,8 @@ class CompleteMirror:
         if self.mode.awaits_upgrade:
             return f"not every member runs {COMPLETE_RELEASE} or later; finish the upgrade"
         if self._index.get("versions") is None:
-            return self._allowance.obstacle or "the upstream's lists are unavailable"
+            is_blocked = self._poller.is_failing or self._index.is_offline()
+            return (
+                is_blocked and self._allowance.obstacle
+            ) or "the upstream's lists are being downloaded"
         return "the cache is being compared with the upstream's lists"

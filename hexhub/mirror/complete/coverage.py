@@ -247,16 +247,21 @@ class Coverage:
             each.failed for each in packages if each.failed_since and each.failed_since < time
         )
 
-    async def exceptions(self, after: str = "") -> AsyncIterator[Gap]:
+    async def exceptions(self, after: str = "", *, only_failed: bool = False) -> AsyncIterator[Gap]:
         """Yield the failed and excluded files, by package and then by path."""
         after_name = (
             INSTALLERS
             if after.startswith(INSTALLERS)
             else after.partition("/")[2].partition("-")[0]
         )
-        names = (name for name, each in self._incomplete.items() if each.failed or each.excluded)
+        names = (
+            name
+            for name, each in self._incomplete.items()
+            if each.failed or (each.excluded and not only_failed)
+        )
+        causes = (Cause.FAILED,) if only_failed else (Cause.FAILED, Cause.EXCLUDED)
         for name in sorted(name for name in names if name >= after_name):
             for gap in sorted((await self.examine(name)).gaps, key=lambda gap: gap.path):
-                if gap.cause is not Cause.PENDING and (name, gap.path) > (after_name, after):
+                if gap.cause in causes and (name, gap.path) > (after_name, after):
                     yield gap
             await asyncio.sleep(0)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
 from hexhub.clock import Clock
@@ -14,7 +14,7 @@ from hexhub.mirror.background.downloader import Postponed
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.complete.allowance import FillAllowance
 from hexhub.mirror.complete.coverage import Coverage, Priority
-from hexhub.mirror.complete.gaps import Cause, Gap
+from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, is_installer_list
 from hexhub.mirror.complete.package_fill import Attempts, PackageFill
 from hexhub.schema import FillFailure
 
@@ -53,19 +53,20 @@ class Fill:
 
     async def run(self) -> None:
         """Download until the queue is empty or a limit applies. Raises ClusterError."""
-        if (
-            self._coverage.is_queued
-            and not self._allowance.obstacle
-            and not await self._stop_reason()
-        ):
+        is_stopped = await self._publish_stop()
+        if self._coverage.is_queued and not (is_stopped or self._allowance.obstacle):
             await self._store.barrier()  # the previous member's rows, and no fill without a quorum
             self._is_stopping = False
             await self._work()
+            await self._publish_stop()
+
+    async def _publish_stop(self) -> bool:
         reason = await self._stop_reason() if self._coverage.is_queued else None
         with self._store.view() as view:
             recorded = complete_mirror.stop_reason(view)
         if reason != recorded:
             await self._store.transact(complete_mirror.set_stop_reason, reason)
+        return reason is not None
 
     async def _stop_reason(self) -> str | None:
         if self._paused is not None and abs(self._now() - self._paused[0]) < FAILURE_PAUSE:
@@ -146,6 +147,24 @@ class Fill:
                 )
                 self._is_stopping = True
         return failed[: complete_mirror.BATCH_MAX]
+
+    async def record_installer_lists(self, errors: Mapping[str, str], retry_at: datetime) -> None:
+        """Make the lists that failed exceptions, because their installers are unknown."""
+        with self._store.view() as view:
+            old = {row.path: row.since for row in view.scan(FillFailure, INSTALLERS)}
+        failed = [
+            FillFailure(
+                package=INSTALLERS,
+                path=path,
+                reason=reason,
+                since=old.get(path, self._now()),
+                retry_at=retry_at,
+            )
+            for path, reason in errors.items()
+        ]
+        ended = [(INSTALLERS, path) for path in old.keys() - errors if is_installer_list(path)]
+        if failed or ended:
+            await self._store.transact(complete_mirror.update_failures, failed, ended)
 
     async def delete_records(self) -> None:
         """Delete the failures and the stop reason, after the setting was turned off."""

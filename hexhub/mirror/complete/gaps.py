@@ -20,7 +20,7 @@ from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.mirror.signatures import list_agreement
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.signed_lists import versions_entry
-from hexhub.mirror.toolchains.installs import Installers
+from hexhub.mirror.toolchains.installs import Installers, is_list
 from hexhub.schema import CachedFile, FillFailure
 
 INSTALLERS = "installs/"
@@ -84,6 +84,9 @@ class GapFinder:
             found = PackageGaps()
         with self._index.store.view() as view:
             failures = {row.path: row for row in view.scan(FillFailure, name)}
+        for path in [each for each in failures if is_installer_list(each)]:
+            found.listed += 1  # the refresh of the lists retries it, and deletes its failure
+            found.gaps.append(Gap(path, Cause.FAILED, failures.pop(path).reason))
         if failures:
             _apply_failures(found, failures, entry_path(name))
         return found
@@ -167,6 +170,11 @@ class GapFinder:
 
         entry = [explain(entry_path(name), "")] if lacks_entry else []
         return entry + [explain(tarball_path(name, each), each) for each in missing]
+
+
+def is_installer_list(path: str) -> bool:
+    """Whether a path is a list of installers, or its signature."""
+    return path.startswith(INSTALLERS) and is_list(path.removeprefix(INSTALLERS))
 
 
 def _apply_failures(found: PackageGaps, failures: Mapping[str, FillFailure], entry: str) -> None:

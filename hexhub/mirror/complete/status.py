@@ -56,7 +56,7 @@ class Status:
         if self.state is State.OFF:
             return "off"
         if self.state is State.WAITING:
-            return f"not started: {self.reason}"
+            return f"{'cannot start' if self.needs_action else 'starting'}: {self.reason}"
         if self.state is State.COMPLETE:
             text = f"complete as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
             if count := self.failed + self.excluded:

@@ -85,7 +85,7 @@ class ListPoller:
         self._served: set[str] = set()
         self._used_at: datetime | None = None
         self._paused_until: datetime | None = None
-        self._failing = False
+        self.is_failing = False
         self._is_idle = False
         self._first_use = asyncio.Event()
         self.used_packages: set[str] = set()
@@ -199,13 +199,13 @@ class ListPoller:
         except HubError as error:
             if isinstance(error, NotFound):
                 self._paused_until = self._now() + NO_LISTS_FOR
-            if not self._failing:
+            if not self.is_failing:
                 structlog.get_logger().warning(
                     "upstream lists are unavailable; packages are revalidated on use",
                     upstream=self._upstream.name,
                     reason=describe(error),
                 )
-            self._failing = True
+            self.is_failing = True
         finally:
             self.finished.set()
             self.on_finished()
@@ -251,8 +251,8 @@ class ListPoller:
         self.on_confirmed(self._polled.as_of)
         if self._used_at is not None:
             self._index.record_use(USE_MARKER, self._used_at)
-        if self._failing:
+        if self.is_failing:
             structlog.get_logger().info(
                 "upstream lists are available again", upstream=self._upstream.name
             )
-        self._failing = False
+        self.is_failing = False

@@ -153,13 +153,19 @@ class Installers:
             return []
         return _successors(build, await self._listed(build))
 
-    async def refresh_lists(self) -> None:
-        """Cache the current lists and their signatures. An upstream may lack some of them."""
-        for name in (*NEW_LISTS, *OLD_LISTS):
+    async def refresh_lists(self) -> dict[str, str]:
+        """Cache the current lists and their signatures. Return the errors by the list's path."""
+        errors = {}
+        for name in (*OLD_LISTS, *NEW_LISTS):  # a firewall may block only the host of the new ones
             path, (rows, signature) = f"installs/{name}", _list_policies(name)
-            with suppress(HubError):
+            try:
                 listed = await self._refresh(path, rows, self._cache.now() - HOUR / 2)
                 await self._refresh(f"{path}.signed", signature, listed.fetched_at)
+            except NotFound:
+                pass  # the upstream has no such list
+            except HubError as error:
+                errors[path] = str(error)
+        return errors
 
     async def _refresh(self, path: str, policy: CachePolicy, since: datetime) -> CachedFile:
         if (row := self._index.get(path)) and self._cache.freshness.checked_at(row) >= since:

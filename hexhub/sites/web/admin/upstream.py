@@ -36,7 +36,7 @@ FIELDS = (
     ("quota", "Maximum cache size (0 for unlimited)", "HEXHUB_MIRROR_QUOTA"),
 )
 """The name and label of each setting, and the environment variable that it overrides."""
-EXCEPTIONS_MAX = 50
+FAILURES_MAX = 10
 RESULTS = {
     "ok": "succeeded",
     "not_modified": "unchanged",
@@ -87,18 +87,18 @@ async def _page(
         describe_range=mirror_settings.describe_range,
         errors=errors or {},
         trials=trials,
-        exceptions=await _first_exceptions(hub),
+        failures=await _first_failures(hub),
         is_configured_complete=hub.registry.settings_override.configured.complete,
         trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
 
 
-async def _first_exceptions(hub: Hub) -> list[Gap]:
+async def _first_failures(hub: Hub) -> list[Gap]:
     found: list[Gap] = []
     if hub.mirror is not None:
-        async for gap in hub.mirror.complete.coverage.exceptions():
+        async for gap in hub.mirror.complete.coverage.exceptions(only_failed=True):
             found.append(gap)
-            if len(found) == EXCEPTIONS_MAX:
+            if len(found) == FAILURES_MAX:
                 break
     return found
 
@@ -118,7 +118,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
     elif hub.mirror.signature_failures.lasting():
         words, mark = "bad signature", "bad"
     elif circuit.state == "closed":
-        untried = circuit.last_answer is None and circuit.last_error is None
+        untried = upstream.last_answer is None and circuit.last_error is None
         words, mark = ("no requests yet", "") if untried else ("healthy", "good")
         if circuit.last_error or hub.health.is_failing(reports.UPSTREAM):
             words, mark = "failing", "warn"
@@ -136,7 +136,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
         "offline": hub.registry.settings_override.offline,
         "key_unknown": upstream.settings.key_unknown,
         "key_line": KEY_COMMAND,
-        "last_answer": circuit.last_answer,
+        "last_answer": upstream.last_answer,
         "last_error": circuit.last_error,
         "results": {
             label: upstream.results[name]
@@ -152,10 +152,11 @@ def state(hub: Hub) -> dict[str, Any] | None:
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
-    with call.hub.store.view() as view:  # a form of an earlier release lacks this field
+    with call.hub.store.view() as view:
         complete = mirror_settings.current(view).complete
-    if "complete" in call.body:
-        complete = {"on": True, "off": False}.get(form_text(call, "complete"))
+    # Turning it off deletes files, so an outdated page or an earlier release's script must not.
+    if (selected := form_text(call, "complete")) != form_text(call, "complete_before"):
+        complete = {"on": True, "off": False, "": None}.get(selected, complete)
     try:
         new = mirror_settings.parse_form(fields, paused="paused" in call.body, complete=complete)
     except Invalid as error:

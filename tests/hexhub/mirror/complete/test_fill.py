@@ -270,3 +270,30 @@ async def test_one_member_fills_and_every_member_reports_it(world):
     assert downloads(world) == dict.fromkeys(FILES, 1)
     for node in nodes:
         assert (await status(node)).state == "complete"
+
+
+async def test_a_stop_ends_when_the_fill_resumes(world, node):
+    await mirror_of(node).eviction.evict_path(BAD)
+    await configure(node, quota=1)
+    await follow(world, node)
+    assert (await status(node)).needs_action
+    during = []
+
+    async def respond(request):
+        if request.path == f"/{BAD}":
+            during.append(await status(node))
+        return world.upstream.file_response(request, request.path)
+
+    world.upstream.outage = respond
+    await configure(node, quota=None)
+    await follow(world, node)
+    assert [(each.reason, each.is_degraded) for each in during] == [(None, False)]
+
+
+async def test_a_failing_installer_list_is_an_exception(world, empty_node):
+    world.upstream.statuses["/installs/hex-1.x.csv"] = 500
+    await run_tasks(empty_node)
+    assert "500" in (await exceptions(empty_node))["installs/hex-1.x.csv"]
+    world.upstream.statuses.clear()
+    await follow(world, empty_node, minutes=10)
+    assert not await exceptions(empty_node)

@@ -22,7 +22,10 @@ async def test_every_interface_reports_the_state_and_the_exceptions(world):
     node = await world.start("hub")
     world.upstream.statuses[f"/{BAD}"] = 404
     assert (await node("mirror", "complete", "status", "--wait")).code == 1
-    assert "not started" in (await node("mirror", "complete", "on")).out
+    assert (
+        "starting: the upstream's lists are being downloaded"
+        in (await node("mirror", "complete", "on")).out
+    )
     await run_tasks(node)
     summary = f"complete as of {(await status(node)).complete_at:%Y-%m-%d %H:%M} UTC, except 1 file"
     for command in ("status", "mirror stats", "mirror complete status --wait"):
@@ -55,16 +58,18 @@ async def test_the_command_overrides_the_variable(world):
     assert (await output(node, "complete", "off"))["state"] == "off"
 
 
-async def test_a_form_without_the_field_leaves_the_setting(world):
-    node = await world.start("hub")
+async def test_only_a_changed_field_changes_the_setting(world):
+    node, path = await world.start("hub"), "/admin/upstream"
     browser = await administrator(node)
-    for fields, state in (
-        ({"complete": "on"}, "waiting"),
-        ({}, "waiting"),
-        ({"complete": ""}, "off"),
-    ):
-        without = () if fields else ("complete",)
-        assert (
-            await browser.send("/admin/upstream", "/admin/upstream", *without, **fields)
-        ).status == 303
-        assert (await status(node)).state == state
+    outdated = await browser.get(path)
+    await browser.send(path, path, complete="on")
+    assert (await browser.submit(outdated, path, retry_attempts="2")).status == 303
+    assert (await browser.send(path, path, "complete", "complete_before")).status == 303
+    assert (await status(node)).state == "waiting"
+    await browser.send(path, path, complete="")
+    assert (await status(node)).state == "off"
+
+
+async def test_the_upstream_is_healthy_without_a_client(node):
+    browser = await administrator(node)
+    assert "no requests yet" not in (await browser.get("/admin/upstream")).text
