@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -60,6 +61,7 @@ class Failures:
     def __init__(self, now: Callable[[], datetime]) -> None:
         self._now = now
         self.by_path: dict[str, Failure] = {}
+        self._with_errors: deque[Failure] = deque()
 
     def get(self, path: str) -> Failure:
         """Return a path's record, or an empty one that is not retained."""
@@ -95,7 +97,13 @@ class Failures:
 
     def add_error(self, path: str, error: HubError) -> None:
         """Cache an error for a few seconds."""
-        self.record(path).error = (self._now() + FAILED_FOR, error)
+        now, earlier = self._now(), self._with_errors
+        # A traceback retains its request. In an outage, every requested entry has one.
+        while earlier and (earlier[0].error is None or earlier[0].error[0] <= now):
+            earlier.popleft().error = None
+        failure = self.record(path)
+        failure.error = (now + FAILED_FOR, error)
+        earlier.append(failure)
 
     def error(self, path: str) -> HubError | None:
         """Return a path's cached error."""
