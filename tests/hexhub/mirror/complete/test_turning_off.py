@@ -55,7 +55,10 @@ async def test_unrequested_files_neither_expire_nor_appear_in_reports(world, nod
 
 
 async def test_a_member_without_the_setting_deletes_nothing(world):
-    nodes = [await world.start_member("a", hexhub_mirror_complete="true"), await world.start_member("b")]
+    nodes = [
+        await world.start_member("a", hexhub_mirror_complete="true"),
+        await world.start_member("b"),
+    ]
     await nodes[0].hub.hub.settings.try_publish()
     await run_tasks(*nodes)
     await follow(world, *nodes)
