@@ -230,9 +230,8 @@ class StorageMigration:
         progress.total = len(referenced)
         complete = self._complete_bucket if migration.destination == "s3" else self._complete_disks
         missing = await complete(migration, disk, bucket, referenced, progress)
-        if (
-            missing
-        ):  # some may have been removed meanwhile, and the complete mirror replaces its own
+        # Some may have been removed since the scan, and the complete mirror replaces its own.
+        if missing:
             missing &= await table_scans.referenced_objects(
                 self._node.store, settle_s=0, of=objects.required_checksums
             )

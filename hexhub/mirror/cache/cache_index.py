@@ -208,7 +208,7 @@ class CacheIndex:
         )
 
     async def batches(
-        self, prefix: str = "", size: int = BATCH_ROWS, *, pause_s: float = 0, after: str = ""
+        self, prefix: str = "", size: int = BATCH_ROWS, *, after: str = ""
     ) -> AsyncIterator[list[CachedFile]]:
         """Yield the rows whose path extends `prefix`, without blocking the event loop."""
         while True:
@@ -218,7 +218,7 @@ class CacheIndex:
                 return
             after = rows[-1].path
             yield rows
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(0)
 
     def tarballs(self, name: str) -> dict[str, CachedFile]:
         """Return the tarballs of a package that this node may use, by version."""

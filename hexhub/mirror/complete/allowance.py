@@ -47,7 +47,7 @@ class FillAllowance:
 
     @property
     def obstacle(self) -> str | None:
-        """Why the upstream cannot take the fill's requests for now."""
+        """Why the upstream cannot take the fill's requests."""
         if reason := self._upstream.background_obstacle(may_fill_link=True):
             return reason
         return None if self._poller.is_current else "the upstream's lists are unavailable"

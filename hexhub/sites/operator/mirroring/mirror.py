@@ -25,6 +25,7 @@ from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.mirror.eviction import EVICTED_MAX
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import trust_report
 from hexhub.mirror.signatures.trust import (
@@ -48,7 +49,7 @@ COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: 
     is_degraded: bool, complete_at: time|null, files: int, stored: int, pending: int, failed: int,
     excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null}"""
 
-EVICTION_BATCH_MAX = 1000
+EVICTION_BATCH_MAX = EVICTED_MAX
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
