@@ -995,7 +995,7 @@ class Config:
         v.boolean,
         False,
         "Cache every package and release of the public upstream, and follow its changes. Turning "
-        "this off deletes the files that no client has requested",
+        "this off deletes the files that only it fetched",
         scope="cluster",
         bare=False,
         live=True,

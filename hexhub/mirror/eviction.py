@@ -123,6 +123,18 @@ class Eviction:
                 self._facts.before_eviction(row)
             self._cache.evict(row.path)
 
+    async def evict_in_batches(self, rows: list[CachedFile], *, for_quota: bool = False) -> None:
+        """Evict any number of files. Raises Unavailable."""
+        for start in range(0, len(rows), EVICTED_MAX):
+            await self._require_buffer_space()
+            (self.evict_for_quota if for_quota else self.evict)(rows[start : start + EVICTED_MAX])
+
+    async def _require_buffer_space(self) -> None:
+        if self._index.backlog >= EVICTED_MAX and not await self._index.flush():
+            raise Unavailable(
+                "the eviction is incomplete, because the cluster cannot write: run it again"
+            )
+
     def has_facts(self, path: str) -> bool:
         """Whether a path is the registry entry of a package with stored facts."""
         resource = resource_path.parse(path)
@@ -148,8 +160,7 @@ class Eviction:
                 for name in set(names.values()) - covered.keys():
                     covered[name] = await self.can_download(name)
                 rows = [row for row in rows if covered[names[row.path]]]
-            if self._index.backlog >= EVICTED_MAX and not await self._index.flush():
-                raise Unavailable("the eviction is incomplete, because the cluster cannot write")
+            await self._require_buffer_space()
             if self._upstream.settings.offline:  # paused during a long eviction
                 return
             self.evict_for_quota(rows)

@@ -264,7 +264,7 @@ class Mirror:
         try:
             release = await self._tarballs.resolve(name, version, self.rules)
         except (Unavailable, BadUpstreamResponse):
-            if self.rules.applicable(name, version).deny:  # this verdict needs no entry
+            if self.verdicts.is_denied(name, version):
                 await self.verdicts.require_allowed(KnownPackage(name), version)
             raise
         until = await self._tarballs.decide(release)

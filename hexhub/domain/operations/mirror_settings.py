@@ -132,7 +132,7 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     old = current(tx)
     if new == old:
         return
-    if new.complete and not old.complete:
+    if new.complete not in (None, old.complete):  # an older member's write would drop it
         cluster_version.require(tx, COMPLETE_RELEASE, "the complete mirror")
     tx.put(Setting(name=MIRROR, value=msgspec.json.encode(new)))
     changed = {
@@ -142,6 +142,13 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     }
     summary = ", ".join(f"{name} {_describe_value(value)}" for name, value in changed.items())
     audit.record(tx, origin, "mirror.settings", {"said": summary} | changed, now)
+
+
+def put_except_complete(
+    tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime
+) -> None:
+    """Like `put`, but retain the complete mirror's override."""
+    put(tx, origin, msgspec.structs.replace(new, complete=current(tx).complete), now)
 
 
 def _describe_value(value: bool | int | None) -> str:

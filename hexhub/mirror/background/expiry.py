@@ -42,12 +42,15 @@ class Expiry:
         """Whether a day has passed, or the complete mirror was turned off."""
         if self._ran_at is None or abs(self._now() - self._ran_at) >= RUN_EVERY:
             return True
-        return not self._mode.is_enabled and (await self._totals.read()).fill_files > 0
+        return await self._has_obsolete_fill()
+
+    async def _has_obsolete_fill(self) -> bool:
+        return not self._mode.is_enabled and (await self._totals.read()).overall.fill_files > 0
 
     async def run(self, selected: Container[str]) -> None:
         """Delete the expired files, except those that a walk has `selected`. Raises ClusterError."""
         await self._delete_old_records()
-        if not self._mode.is_enabled:
+        if await self._has_obsolete_fill():
             await self._index.store.barrier()  # stale tables may lack the setting
         for prefix in ("tarballs/", "installs/", PACKAGES):
             async for rows in self._index.batches(prefix, complete_mirror.BATCH_MAX):

@@ -397,7 +397,7 @@ class FileCache:
             self.rejections.end(row, checked_at)
             self.signature_failures.end(path, checked_at)
             self.failures.end(path)
-            if not policy.is_fill:  # the new row has this time
+            if not policy.is_fill or old is not None:  # a new row has this time
                 self.freshness.validations.put(path, Validation(row.checksum, checked_at))
             self.freshness.record_headers(row, peer_file.headers if peer_file else None)
             self.running.end(path, outcome)

@@ -107,8 +107,6 @@ class Group(Counts, gc=False):
 class Totals:
     by_folder: Mapping[str, Counts]
     overall: Counts
-    fill_files: int
-    fill_bytes: int
     tarball_files: int
     tarball_bytes: int
     quota_bytes: int
@@ -160,8 +158,6 @@ class CacheTotals:
         return Totals(
             sums,
             overall,
-            fill_files=overall.fill_files,
-            fill_bytes=overall.fill_bytes,
             tarball_files=tarballs.files,
             tarball_bytes=tarballs.size,
             quota_bytes=sum(sums[f].size - sums[f].list_bytes for f in EVICTABLE if f in sums),

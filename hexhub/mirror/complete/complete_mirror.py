@@ -104,13 +104,17 @@ class CompleteMirror:
         if not self.mode.is_enabled:
             await self._fill.delete_records()
         elif self.mode.is_active and self.coverage.is_known:
-            await self._refresh_installers()
             self._allowance.quota.used = (await self._totals.read()).quota_bytes
+            await self._refresh_installers()
             await self._fill.run()
 
     async def _refresh_installers(self) -> None:
-        if self._now() >= self._installers_due and not self._allowance.obstacle:
-            errors = await self._installers.refresh_lists()
+        allowance = self._allowance
+        if self._now() < self._installers_due or allowance.obstacle:
+            return
+        if await allowance.lack_of_space() is None:
+            async with allowance.connection():
+                errors = await self._installers.refresh_lists()
             self._installers_due = self._now() + (INSTALLERS_RETRY if errors else INSTALLERS_EVERY)
             await self._fill.record_installer_lists(errors, self._installers_due)
 

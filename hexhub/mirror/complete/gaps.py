@@ -159,12 +159,11 @@ class GapFinder:
         self, name: str, missing: Sequence[str], in_entry: Set[str], *, lacks_entry: bool
     ) -> list[Gap]:
         is_withheld = self._names.source(name) is not PackageSource.UPSTREAM
-        rules = self._verdicts.rules
 
         def explain(path: str, version: str) -> Gap:
             if is_withheld:
                 return Gap(path, Cause.EXCLUDED, "the name is withheld", version)
-            if version and rules.rules and rules.applicable(name, version).deny:
+            if version and self._verdicts.is_denied(name, version):
                 return Gap(path, Cause.EXCLUDED, "a deny rule blocks the release", version)
             return Gap(path, version=version, awaits_entry=version not in in_entry)
 

@@ -130,8 +130,7 @@ class PackageFill:
         path = resource_path.tarball_path(name, release.version)
 
         async def is_allowed() -> bool:
-            rules = self._verdicts.rules
-            return not (rules.rules and rules.applicable(name, release.version).deny)
+            return not self._verdicts.is_denied(name, release.version)
 
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified | None:
             current = self._index.get(entry_path(name))

@@ -143,7 +143,9 @@ class ListPoller:
 
     def held_until(self, row: CachedFile, agreement: Agreement | None) -> datetime | None:
         """Return until when the complete mirror may store new tarballs before their entry."""
-        if agreement is None or not agreement.only_lacks_releases or not self._mode.is_active:
+        if agreement is None:  # expired lists must not restart the hold
+            return None
+        if not agreement.only_lacks_releases or not self._mode.is_active:
             self._held_since.pop((row.path, row.checksum), None)
             return None
         now = self._now()

@@ -93,10 +93,15 @@ class UpstreamVerdicts:
         """The rules for this upstream's releases."""
         return self._active.for_repository(self._upstream.name)
 
+    def is_denied(self, name: str, version: str) -> bool:
+        """Whether a `deny` rule blocks a release. That verdict needs no entry."""
+        rules = self.rules
+        return bool(rules.rules) and rules.applicable(name, version).deny is not None
+
     def dependencies(self, name: str, *, of_package: bool = False) -> list[str]:
         """Return the paths whose invalidation ends the verdict of a release, or of all releases.
 
-        The entry's path also stands for the package's stored facts and its part of the lists.
+        The entry's path also represents the package's stored facts and its part of the lists.
         """
         paths = [entry_path(name)] if self.rules.needs_facts else []
         return (

@@ -21,6 +21,7 @@ from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
+from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.schema import CachedFile
 
@@ -161,6 +162,8 @@ class Installers:
             try:
                 listed = await self._refresh(path, rows, self._cache.now() - HOUR / 2)
                 await self._refresh(f"{path}.signed", signature, listed.fetched_at)
+            except AccessDenied:
+                errors[path] = "the upstream returned 403"
             except NotFound:
                 pass  # the upstream has no such list
             except HubError as error:

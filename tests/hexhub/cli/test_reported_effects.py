@@ -15,10 +15,10 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
+from hexhub.mirror import eviction
 from hexhub.mirror.cache import cache_index
 from hexhub.mirror.registry.transparent_use import TransparentUse
 from hexhub.sites.operator.accounts import identity
-from hexhub.sites.operator.mirroring import mirror as mirror_routes
 from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
@@ -226,7 +226,7 @@ async def test_a_private_export_needs_a_repository(scene):
 async def test_an_eviction_can_exceed_the_write_buffer(scene, monkeypatch):
     await scene.hub.hub.mirror.flush()
     monkeypatch.setattr(cache_index, "WAITING_MAX", 1)
-    monkeypatch.setattr(mirror_routes, "EVICTION_BATCH_MAX", 1)
+    monkeypatch.setattr(eviction, "EVICTED_MAX", 1)
     assert len(await value(scene, "mirror evict jason")) == 2
     assert (await scene.node("mirror", "show", "jason")).code == 3
 

@@ -19,13 +19,11 @@ from hexhub.errors import (
     Invalid,
     NotFound,
     StateConflict,
-    Unavailable,
 )
 from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.mirror.eviction import EVICTED_MAX
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import trust_report
 from hexhub.mirror.signatures.trust import (
@@ -49,7 +47,6 @@ COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: 
     is_degraded: bool, complete_at: time|null, files: int, stored: int, pending: int, failed: int,
     excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null}"""
 
-EVICTION_BATCH_MAX = EVICTED_MAX
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
@@ -241,21 +238,10 @@ async def evict(
         if path is not None:
             await mirror.eviction.evict_path(path)
         else:
-            await _evict_in_batches(mirror, rows, for_quota=package is None)
+            await mirror.eviction.evict_in_batches(rows, for_quota=package is None)
         await mirror.flush()
         await mirror.prefetched.unmark(prefetched)
     return value
-
-
-async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota: bool) -> None:
-    """The index buffers a limited number of changes, and discards the oldest. Raises Unavailable."""
-    evict = mirror.eviction.evict_for_quota if for_quota else mirror.eviction.evict
-    for start in range(0, len(rows), EVICTION_BATCH_MAX):
-        if start and not await mirror.flush():
-            raise Unavailable(
-                "the eviction is incomplete, because the cluster cannot write: run it again"
-            )
-        evict(rows[start : start + EVICTION_BATCH_MAX])
 
 
 @routes.get("/mirror/evicted", allow=READ)

@@ -19,7 +19,6 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import DOCS, TARBALLS, Counts
-from hexhub.mirror.eviction import EVICTED_MAX
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.sites.web.admin import jobs, pipeline
@@ -250,15 +249,14 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             batch = names[start : start + EVICTION_BATCH_SIZE]
             found = await time_slices.gather(map(mirror.cached.of_package, batch))
             rows = [row for each in found for row in each]
-            for first in range(0, len(rows), EVICTED_MAX):
-                mirror.eviction.evict(rows[first : first + EVICTED_MAX])
-                await mirror.flush()
+            await mirror.eviction.evict_in_batches(rows)
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
             )
             files, size = files + len(rows), size + sum(row.size for row in rows)
             progress.step(len(batch))
             await asyncio.sleep(0)
+        await mirror.flush()
         return f"{pluralize(files, 'file')} removed from the cache."
 
     return work

@@ -36,6 +36,7 @@ FIELDS = (
     ("quota", "Maximum cache size (0 for unlimited)", "HEXHUB_MIRROR_QUOTA"),
 )
 """The name and label of each setting, and the environment variable that it overrides."""
+COMPLETE_CHOICES = {"on": True, "off": False, "": None}
 FAILURES_MAX = 10
 RESULTS = {
     "ok": "succeeded",
@@ -152,16 +153,17 @@ def state(hub: Hub) -> dict[str, Any] | None:
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
-    with call.hub.store.view() as view:
-        complete = mirror_settings.current(view).complete
-    # Turning it off deletes files, so an outdated page or an earlier release's script must not.
-    if (selected := form_text(call, "complete")) != form_text(call, "complete_before"):
-        complete = {"on": True, "off": False, "": None}.get(selected, complete)
+    selected = form_text(call, "complete")
     try:
-        new = mirror_settings.parse_form(fields, paused="paused" in call.body, complete=complete)
+        new = mirror_settings.parse_form(
+            fields, paused="paused" in call.body, complete=COMPLETE_CHOICES.get(selected)
+        )
     except Invalid as error:
         return await _page(call, status=422, errors=error.errors, typed=fields)
-    await call.hub.store.transact(mirror_settings.put, call.origin, new, call.now)
+    # Turning it off deletes files, so an outdated page or an earlier release's script must not.
+    is_changed = selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before")
+    put = mirror_settings.put if is_changed else mirror_settings.put_except_complete
+    await call.hub.store.transact(put, call.origin, new, call.now)
     return pages.redirect("/admin/upstream")
 
 

@@ -54,7 +54,7 @@ async def assert_equal_to_a_scan(totals, index):
     }
     fill = [row.size for row in rows if row.is_fill and index.is_unrequested(row)]
     tarballs = [row.size for row in rows if row.path.startswith("tarballs/")]
-    assert (found.fill_files, found.fill_bytes) == (len(fill), sum(fill))
+    assert (found.overall.fill_files, found.overall.fill_bytes) == (len(fill), sum(fill))
     assert (found.tarball_files, found.tarball_bytes) == (len(tarballs), sum(tarballs))
     assert found.quota_bytes == sum(row.size for row in rows if cached_files.counts_for_quota(row))
     groups = await totals.groups("tarballs/")

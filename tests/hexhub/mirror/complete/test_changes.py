@@ -140,6 +140,8 @@ async def test_a_removed_tarball_is_deleted(world, node, name):
     world.upstream.remove(name, "1.0.0")
     with capture_logs() as logs:
         await follow(world, node)
+        # Another member may still record a request.
+        assert mirror_of(node).index.get_any(f"tarballs/{name}-1.0.0.tar").removed_at
         await follow(world, node)
     assert mirror_of(node).index.get_any(f"tarballs/{name}-1.0.0.tar") is None
     found = await status(node)

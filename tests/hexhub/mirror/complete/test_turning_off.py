@@ -1,5 +1,7 @@
 """The files that only the complete mirror needs are hidden in a pause, and deleted with the setting."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from hexhub.domain.operations import complete_mirror
@@ -45,6 +47,29 @@ async def test_a_pause_hides_the_files_and_prevents_their_deletion(world, node):
     await configure(node, paused=False)
     await follow(world, node)
     assert not cached(node)
+
+
+async def test_a_pause_stops_a_deletion_that_has_begun(world, node, monkeypatch):
+    store = node.hub.hub.store
+    barrier = store.barrier
+
+    async def pause_at_barrier():
+        await barrier()
+        await configure(node, paused=True)
+
+    await configure(node, complete=False)
+    monkeypatch.setattr(store, "barrier", pause_at_barrier)
+    await mirror_of(node).read_ahead.run()
+    assert mirror_of(node).index.is_offline()
+    assert filled(node) == FILES
+
+
+async def test_a_hub_without_the_setting_needs_no_quorum_for_its_daily_expiry(world, monkeypatch):
+    node = await world.start("hub")
+    await install(node, "elm-1.0.0")
+    monkeypatch.setattr(node.hub.hub.store, "barrier", barrier := AsyncMock())
+    await mirror_of(node).read_ahead.run()
+    barrier.assert_not_called()
 
 
 async def test_unrequested_files_neither_expire_nor_appear_in_reports(world, node):
