@@ -161,6 +161,11 @@ SOURCES = (
         Cost.MEMORY,
         Check("complete mirror", mirror.check_complete_mirror, if_missing=()),
     ),
+    Source(
+        "/mirror/suspension",
+        Cost.MEMORY,
+        Check("read-ahead", mirror.check_read_ahead, is_per_member=True, if_missing=()),
+    ),
     Source("/mirror/evicted", Cost.TABLES, Check("mirror", mirror.check_prefetches, if_missing=())),
     Source(
         "/sources",

@@ -94,6 +94,13 @@ def check_git(status: dict[str, Any]) -> Iterator[Finding]:
         yield Finding("sources", "note", problem, remedy)
 
 
+def check_read_ahead(suspension: dict[str, Any]) -> Iterator[Finding]:
+    """Report a suspension that has lasted a day."""
+    if since := suspension["since"]:
+        message = f"suspended since {since[:16]}: {suspension['reason']}"
+        yield Finding("read-ahead", "note", message, "fix that cause; read-ahead then catches up")
+
+
 def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:
     """Report a complete mirror that stays incomplete. A fill that advances is no finding."""
     about, message = "complete mirror", status["summary"]

@@ -70,6 +70,11 @@ class MirrorCollector(Collector):
             "1 while cached files are served without waiting, because the upstream is slow.",
             value=float(mirror.upstream.is_slow("repo")),
         )
+        yield GaugeMetricFamily(
+            "hexhub_mirror_read_ahead_degraded",
+            "1 while read-ahead has been suspended for a day or more.",
+            value=float(mirror.read_ahead.allowance.lasting_suspension is not None),
+        )
         yield from _collect_complete(mirror.complete.status())
 
     def _collect_signature_failures(self) -> Metric:

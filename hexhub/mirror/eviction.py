@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
 from typing import TypeAlias
@@ -17,14 +17,17 @@ from hexhub.errors import Unavailable
 from hexhub.formats.repository import resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.cache.quota import Quota
+from hexhub.mirror.cache.quota import HEADROOM_SHARE, READ_AHEAD_SHARE, Quota
 from hexhub.mirror.cache.totals import CacheTotals, group_of
+from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.schema import CachedFile
 
 LOGGED_PATHS_MAX = 20
+HEADROOM_RETRY = timedelta(hours=1)
+"""A search that finds too little reads every archive's row."""
 EVICTED_MAX = 1000
 """Evictions between two flushes. The index buffers a limited number, and discards the oldest."""
 
@@ -42,6 +45,7 @@ class Eviction:
         prefetched: PrefetchedFiles,
         quota: Quota,
         totals: CacheTotals,
+        usage: Usage,
     ) -> None:
         self._upstream = upstream
         self._index = index
@@ -50,6 +54,9 @@ class Eviction:
         self._prefetched = prefetched
         self._quota = quota
         self._totals = totals
+        self._usage = usage
+        self._headroom_at: datetime | None = None
+        """When the files in use last left no headroom."""
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
 
@@ -57,7 +64,9 @@ class Eviction:
         """Return the files to evict to meet a quota, in the order of eviction."""
         return [row async for rows in self._select(quota) for row in rows]
 
-    async def _select(self, quota: int) -> AsyncIterator[list[CachedFile]]:
+    async def _select(
+        self, quota: int, is_needed: Callable[[CachedFile], bool] = lambda row: False
+    ) -> AsyncIterator[list[CachedFile]]:
         """Yield the least recently used files in batches, until the rest fit in the quota.
 
         Unrequested files come first, and prefetched ones last. A group enters the queue with a
@@ -74,19 +83,23 @@ class Eviction:
                 if each.oldest_use
             )
             await time_slices.gather(map(partial(heapq.heappush, queue), ranks))
-        steps = self._pop_until(queue, used - quota, prefetched)
+        steps = self._pop_until(queue, used - quota, prefetched, is_needed)
         while batch := await time_slices.gather(islice(steps, EVICTED_MAX)):
             yield list(filter(None, batch))
 
     def _pop_until(
-        self, queue: list[Rank], excess: int, prefetched: Container[str]
+        self,
+        queue: list[Rank],
+        excess: int,
+        prefetched: Container[str],
+        is_needed: Callable[[CachedFile], bool],
     ) -> Iterator[CachedFile | None]:
         """Yield each selected file, and None after any other step, so that the caller can pause."""
         while queue and excess > 0:
             *_, path, is_group = heapq.heappop(queue)
             if is_group:
                 self._queue_files(queue, path, prefetched)
-            elif (row := self._index.get_any(path)) and self._may_evict(row):
+            elif (row := self._index.get_any(path)) and self._may_evict(row) and not is_needed(row):
                 excess -= row.size
                 yield row
                 continue
@@ -150,11 +163,26 @@ class Eviction:
             )
 
     async def enforce_quota(self) -> None:
-        # An offline mirror could not fetch an evicted file again.
-        if not self._quota.limit or self._upstream.settings.offline:
+        """Evict the excess, unless the mirror could not fetch an evicted file again."""
+        if self._quota.limit and not self._upstream.settings.offline:
+            await self._evict_selected(self._select(self._quota.limit))
+
+    async def make_headroom(self, selected: Container[str]) -> None:
+        """Evict the files that are neither in use nor `selected`, so that read-ahead has room."""
+        quota, now, last = self._quota, self._cache.now(), self._headroom_at
+        if last is not None and abs(now - last) < HEADROOM_RETRY:
             return
+
+        def is_needed(row: CachedFile) -> bool:
+            return row.path in selected or self._usage.includes(row)
+
+        await self._evict_selected(self._select(int(quota.limit * HEADROOM_SHARE), is_needed))
+        quota.used = (await self._totals.read()).quota_bytes
+        self._headroom_at = None if quota.is_below(READ_AHEAD_SHARE) else now
+
+    async def _evict_selected(self, batches: AsyncIterator[list[CachedFile]]) -> None:
         covered: dict[str, bool] = {}
-        async for rows in self._select(self._quota.limit):
+        async for rows in batches:
             if self.can_download is not None:
                 names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
                 for name in set(names.values()) - covered.keys():

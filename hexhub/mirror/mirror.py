@@ -38,6 +38,7 @@ from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.cache.totals import CacheTotals
+from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
@@ -49,6 +50,7 @@ from hexhub.mirror.complete.gaps import GapFinder
 from hexhub.mirror.complete.package_fill import PackageFill
 from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.read_ahead.steps import Steps
+from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.access_probe import AccessProbe
@@ -112,6 +114,7 @@ class Mirror:
             store, clock, upstream.name, trust.accepts, lambda: upstream.settings.offline
         )
         self.totals = CacheTotals(index)
+        usage = Usage(index, self.totals, clock.now)
         self.cached = Inventory(self.index)
         """The view of `index` for code outside this package."""
         self.store = store
@@ -134,7 +137,14 @@ class Mirror:
         self.names = PrivateNames(upstream, index, cache, files)
         self.poller = ListPoller(upstream, index, cache, files, mode)
         self.refresher = PackageRefresher(
-            index, cache, files, self.poller, coordinator, mode, self.names.require_public
+            index,
+            self.totals,
+            cache,
+            files,
+            self.poller,
+            coordinator,
+            mode,
+            self.names.require_public,
         )
         self.releases = ReleaseStatuses(
             upstream,
@@ -153,29 +163,48 @@ class Mirror:
         )
         self.search = UpstreamSearch(upstream, cache, files, self.names)
         self.offline = OfflineRegistry(upstream, index, files, self.names, self.totals)
-        self.installers = Installers(index, cache, files)
-        self.builds = Builds(index, cache, files)
+        self.installers = Installers(index, cache, files, usage)
+        self.builds = Builds(index, cache, files, usage)
         self.elixir_docs = ElixirDocs(index, cache, files)
         self.imports = CacheImport(index, cache, files, self.releases, self.cache_policy)
         self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
         self.transparent_use = TransparentUse(store, clock, upstream.name)
         self.quota = Quota()
         self.eviction = Eviction(
-            upstream, index, cache, files.facts, self.prefetched, self.quota, self.totals
+            upstream, index, cache, files.facts, self.prefetched, self.quota, self.totals, usage
         )
         self.access_probe = AccessProbe(upstream, index)
         allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
-        steps = Steps(index, cache, files, self.names, self.verdicts, allowance, coordinator)
-        expiry = Expiry(index, self.totals, mode, clock.now)
-        self.read_ahead = ReadAhead(
-            index, cache, files, self.verdicts, active_rules, allowance, steps, coordinator, expiry
-        )
         self.now = clock.now
         self.active_rules = active_rules
+        self.read_ahead = self._open_read_ahead(mode, usage, allowance)
         self.complete = self._open_complete(mode, allowance, clock)
         self._storage = storage
         self._tarballs = TarballDownloads(
             upstream, index, cache, files, self.names, self.releases, self.verdicts, self.detection
+        )
+
+    def _open_read_ahead(self, mode: CompleteMode, usage: Usage, allowance: Allowance) -> ReadAhead:
+        index, cache, coordinator = self.index, self.cache, self.coordinator
+        downloader = BudgetedDownloader(index, cache, self.names, allowance)
+        steps = Steps(
+            index, cache, self.verified, self.names, self.verdicts, downloader, coordinator
+        )
+        toolchains = ToolchainReadAhead(
+            index, self.installers, self.builds, allowance, downloader, coordinator, self.now
+        )
+        expiry = Expiry(index, self.totals, mode, self.now)
+        return ReadAhead(
+            index,
+            usage,
+            self.poller,
+            self.active_rules,
+            allowance,
+            steps,
+            toolchains,
+            coordinator,
+            expiry,
+            self.eviction,
         )
 
     def _open_complete(
@@ -393,7 +422,8 @@ class Mirror:
                 Task("mirror_names", self._fetch_names, None, initial_delay_s=0, on_copy=False)
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
-        tasks += [self.read_ahead.task(self.refresher.finished), *self.complete.tasks()]
+        tasks += [self.read_ahead.task(self.refresher.finished), self.read_ahead.toolchains.task()]
+        tasks += self.complete.tasks()
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:

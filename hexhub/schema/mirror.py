@@ -62,7 +62,7 @@ class CachedFile(Record, kw_only=True):
     an upstream hub has reported that failure of its own upstream. Unsigned files, and rows that a
     release before 0.7.0 wrote, have no `admission`.
     A file with `read_ahead_at` is *unrequested* until it has a `CachedFileUse`, so no write of this
-    row can undo a request. `is_first_copy` marks an entry that has not changed since it was cached.
+    row can undo a request.
     `is_fill` marks an unrequested file that only the complete mirror needs. The transaction that
     records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
     """
@@ -85,7 +85,6 @@ class CachedFile(Record, kw_only=True):
     signature_failed_at: datetime | None = None
     failure_reported_at: datetime | None = None
     read_ahead_at: datetime | None = None
-    is_first_copy: bool = False
     is_fill: bool = False
     summary: EntrySummary | None = None
 

@@ -62,6 +62,10 @@ class HexUpstream:
         self._updated[name] = max(at, self._updated.get(name, at))
         self._build(name)
 
+    def releases(self, name):
+        """Return a package's current releases by version."""
+        return dict(self._releases[name])
+
     def remove(self, name, version):
         del self._releases[name][version]
         del self.files[f"/tarballs/{name}-{version}.tar"]

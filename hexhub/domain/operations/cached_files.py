@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from itertools import takewhile
 
 import msgspec
@@ -138,9 +139,15 @@ def is_unrequested(view: View, row: CachedFile) -> bool:
     return row.read_ahead_at is not None and view.get(CachedFileUse, row.path) is None
 
 
+def last_request(row: CachedFile, used_at: datetime | None) -> datetime | None:
+    """Return when a file was last requested. An archive's first request is only its download."""
+    is_download = row.read_ahead_at is None and not row.path.startswith("packages/")
+    return used_at or (row.fetched_at if is_download else None)
+
+
 def _merge_read_ahead(tx: Transaction, old: CachedFile, row: CachedFile) -> CachedFile:
     """A client's concurrent download counts as a request, but that of a replaced tarball does not."""
-    if old.checksum == row.checksum or not row.path.startswith(EVICTABLE):
+    if old.checksum == row.checksum or not row.path.startswith("tarballs/"):
         return msgspec.structs.replace(row, read_ahead_at=old.read_ahead_at, is_fill=old.is_fill)
     if use := tx.get(CachedFileUse, row.path):
         tx.delete(use)

@@ -24,14 +24,15 @@ PLATFORMS = {
 }
 """The architecture and system in the target triples of each platform."""
 TOOLS = ("esbuild", "tailwind", "dart_sass", "bun")
-OTHER_DOWNLOADS = {
+_OTHER_DOWNLOADS = {
     "appsignal": "it downloads its agent",
     "ex_cldr": "it downloads the locales that the project configures",
     "pythonx": "it downloads uv and Python",
     "torchx": "it downloads LibTorch",
     "xla": "it downloads XLA",
 }
-"""Packages that are known to download more than their checksum file lists."""
+_NERVES_TOOLS = ("nerves_system_br", "nerves_system_linter", "nerves_toolchain_ctng")
+"""These only build or check systems and toolchains, and have no archive."""
 PLUGIN_ADVICE = "no lock file records this rebar3 plugin. If it is on Hex: hexhub mirror add {}"
 _SASS_WITH_MUSL = (1, 74, 1)
 """The first release of Dart Sass whose musl archives have the current names."""
@@ -100,6 +101,13 @@ class DownloadPlan:
                 base = base.replace("{version}", found[1] if found else self.version)
                 urls[outbound_url.parse(f"{base}/{nif.file}")] = None
         return list(urls)[:URLS_MAX]
+
+
+def describe_other_download(name: str) -> str | None:
+    """Return what a package is known to download, beyond its checksum file."""
+    if name.startswith(("nerves_system_", "nerves_toolchain_")) and name not in _NERVES_TOOLS:
+        return "it downloads a Nerves archive; copy that to NERVES_DL_DIR"
+    return _OTHER_DOWNLOADS.get(name)
 
 
 def scan_tarball(data: bytes) -> DownloadPlan:

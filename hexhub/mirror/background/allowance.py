@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 from contextlib import AbstractAsyncContextManager
+from datetime import datetime, timedelta
 
 from cluster import Store
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.mirror.cache.policies import CachePolicy
-from hexhub.mirror.cache.quota import Quota
+from hexhub.mirror.cache.quota import READ_AHEAD_SHARE, Quota
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.runtime.single_flight import SingleFlight
@@ -20,8 +21,7 @@ from hexhub.storage.backends import is_caching_paused
 BUDGET_PERIOD_S = 60.0
 REQUEST_COST = 64 * 1024
 """The least that a request costs, so that the budget also limits their number."""
-QUOTA_SHARE = 0.95
-"""In a cache that is fuller than this, a new tarball would soon be evicted again."""
+DEGRADED_AFTER = timedelta(days=1)
 MEASUREMENT_S = 1.0
 
 
@@ -44,6 +44,8 @@ class Allowance:
         self._spent, self._spent_at = 0.0, clock.monotonic()
         self._is_volume_full, self._measured_at = False, -math.inf
         self._measuring = SingleFlight[None]()
+        self._now = clock.now
+        self._suspension: tuple[datetime, str] | None = None
 
     @property
     def is_enabled(self) -> bool:
@@ -81,7 +83,7 @@ class Allowance:
     @property
     def fits_quota(self) -> bool:
         """Whether the quota leaves room for another tarball."""
-        return self.quota.is_below(QUOTA_SHARE)
+        return self.quota.is_below(READ_AHEAD_SHARE)
 
     async def describe_suspension(self) -> str | None:
         """Return why read-ahead caches no new releases now, although it is enabled."""
@@ -90,8 +92,20 @@ class Allowance:
         if await self.is_volume_full():
             return "the volume is full; free some space"
         if not self.fits_quota and math.isfinite(self.quota.used):
-            return "the cache has reached its quota; raise it, or evict files"
+            return "the files in use fill the cache's quota; raise it, or evict files"
         return self._upstream.background_obstacle()
+
+    async def track_suspension(self) -> None:
+        """Note whether read-ahead is suspended. An offline or paused mirror is intentional."""
+        reason = None if self._upstream.settings.offline else await self.describe_suspension()
+        since = self._suspension[0] if self._suspension else self._now()
+        self._suspension = (since, reason) if reason else None
+
+    @property
+    def lasting_suspension(self) -> tuple[datetime, str] | None:
+        """The start and the current reason of a suspension that has lasted a day on this node."""
+        found = self._suspension
+        return found if found and self._now() - found[0] >= DEGRADED_AFTER else None
 
     async def is_volume_full(self) -> bool:
         """Whether caching is paused. A burst of downloads shares one measurement."""

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Protocol
 
+from hexhub.domain.operations.cached_files import last_request
 from hexhub.mirror.background.allowance import REQUEST_COST
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
@@ -80,6 +81,17 @@ class BudgetedDownloader:
         except Preempted:
             raise Postponed from None
         return False
+
+    async def replace(self, path: str, policy: CachePolicy) -> None:
+        """Like `download`, for a file of no package, whose cached copy may be outdated."""
+        old = self._index.get(path)
+        if old and (requested_at := last_request(old, self._index.recorded_use(path))):
+            self._index.record_use(path, requested_at)  # the new download is no request
+        try:
+            async with self.connection("", policy):
+                await self._fetch(path, policy)
+        except Preempted:
+            raise Postponed from None
 
     async def _fetch(self, path: str, policy: CachePolicy) -> None:
         allowance = self._allowance

@@ -9,10 +9,10 @@ from hexhub.domain.operations import complete_mirror
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.totals import CacheTotals
+from hexhub.mirror.cache.usage import IN_USE_FOR
 from hexhub.mirror.registry.list_poller import PACKAGES
 from hexhub.schema import CachedFile
 
-UNUSED_AFTER = timedelta(days=90)
 RUN_EVERY = timedelta(days=1)
 REMOVAL_GRACE = timedelta(seconds=25)
 """Another member may have served a tarball just before its removal."""
@@ -52,7 +52,7 @@ class Expiry:
         await self._delete_old_records()
         if await self._has_obsolete_fill():
             await self._index.store.barrier()  # stale tables may lack the setting
-        for prefix in ("tarballs/", "installs/", PACKAGES):
+        for prefix in ("tarballs/", "installs/", "builds/", PACKAGES):
             async for rows in self._index.batches(prefix, complete_mirror.BATCH_MAX):
                 if self._mode.is_enabled or self._index.is_offline():
                     break
@@ -68,7 +68,7 @@ class Expiry:
             if row.is_fill:
                 is_needed = not index.is_unrequested(row) or self._is_needed(row, selected)
                 (retained if is_needed else discarded).append(row.path)
-            elif self._now() - row.read_ahead_at >= UNUSED_AFTER and not self._is_needed(
+            elif self._now() - row.read_ahead_at >= IN_USE_FOR and not self._is_needed(
                 row, selected
             ):
                 index.drop_unrequested(row)

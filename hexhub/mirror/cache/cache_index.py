@@ -258,25 +258,6 @@ class CacheIndex:
         start = len(first) - len(rows[0].path)
         return {use.path[start:]: use.used_at for use in stored if use}
 
-    async def used_since(self, prefix: str, since: datetime) -> dict[str, datetime]:
-        """Return the latest use of the files below a prefix. It reads no row of an unused file."""
-        start = after = self.key(prefix)
-        uses: dict[str, CachedFileUse] = {}
-        while True:
-            with self._store.view() as view:
-                rows = islice(view.scan(CachedFileUse, after=(after,)), BATCH_ROWS)
-                found = list(takewhile(lambda use: use.path.startswith(start), rows))
-            uses.update((use.path, use) for use in found)
-            if len(found) < BATCH_ROWS:
-                break
-            after = found[-1].path
-            await asyncio.sleep(0)
-        return {
-            prefix + key.removeprefix(start): use.used_at
-            for key, use in (uses | self._uses).items()
-            if use.used_at > since and key.startswith(start)
-        }
-
     def put(self, row: CachedFile, replaces: CachedFile | None = None) -> None:
         """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""
         self.end_store(row)

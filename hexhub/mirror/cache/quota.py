@@ -3,6 +3,11 @@
 import math
 from dataclasses import dataclass
 
+READ_AHEAD_SHARE = 0.95
+"""In a cache that is fuller than this, a new tarball would soon be evicted again."""
+HEADROOM_SHARE = 0.9
+"""The complete mirror's fill stops here, and files that are not in use are evicted down to it."""
+
 
 @dataclass(slots=True)
 class Quota:

@@ -107,7 +107,6 @@ class FileStorer:
             row,
             read_ahead_at=row.fetched_at if policy.is_read_ahead else None,
             is_fill=policy.is_fill,
-            is_first_copy=row.path.startswith("packages/"),
         )
 
     def _row_of(

@@ -23,7 +23,7 @@ from msgspec.structs import astuple
 
 from cluster import View
 from hexhub.derived import time_slices
-from hexhub.domain.operations.cached_files import EVICTABLE, LISTS
+from hexhub.domain.operations.cached_files import EVICTABLE, LISTS, last_request
 from hexhub.mirror.cache.cache_index import BATCH_ROWS, CacheIndex
 from hexhub.schema import CachedFile
 
@@ -97,6 +97,7 @@ class Group(Counts, gc=False):
 
     oldest_use: datetime | None = None
     """The earliest download of an unrequested file; without one, the earliest last use."""
+    last_request: datetime | None = None
     newest: CachedPackage | None = None
     """Among the requested archives that the upstream has not removed."""
     admitted_like: CachedFile | None = None
@@ -173,6 +174,12 @@ class CacheTotals:
         groups = await self.groups(folder)
         return sorted(name for name, group in groups.items() if group.requested_files)
 
+    async def requested_since(self, folder: str, since: datetime) -> dict[str, datetime]:
+        """Return the time of the last request by name, for the groups with a later one."""
+        await self._update()
+        groups = self._groups[folder].items()
+        return {name: at for name, each in groups if (at := each.last_request) and at > since}
+
     def rows(self, view: View, key: GroupKey) -> list[CachedFile]:
         """Return the files of a group, by path."""
         folder, name = key
@@ -245,6 +252,8 @@ def _count(key: GroupKey, rows: list[CachedFile], uses: dict[str, datetime]) -> 
             unrequested_since.append(row.fetched_at)
             continue
         last_uses.append(used_at if used_at and used_at > row.fetched_at else row.fetched_at)
+        if at := last_request(row, used_at):
+            group.last_request = max(at, group.last_request or at)
         if row.removed_at is not None:
             group.removed += 1
         elif newest is None or newest.fetched_at < row.fetched_at:

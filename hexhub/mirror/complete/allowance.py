@@ -9,11 +9,10 @@ from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import CachePolicy
+from hexhub.mirror.cache.quota import HEADROOM_SHARE
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
 
-QUOTA_SHARE = 0.9
-"""The rest is for clients and read-ahead, so that the fill causes no eviction."""
 BACKLOG_MAX = 4 * BATCH_MAX
 
 
@@ -39,7 +38,7 @@ class FillAllowance:
         """Return why nothing more may be stored until an operator acts."""
         if await self._is_volume_full():
             return "the volume is full; enlarge it, or turn off the complete mirror"
-        if not self.quota.is_below(QUOTA_SHARE):
+        if not self.quota.is_below(HEADROOM_SHARE):
             return (
                 "the cache has reached 90% of its quota; raise it, or turn off the complete mirror"
             )

@@ -93,7 +93,7 @@ class GapFinder:
 
     async def _of_installers(self) -> PackageGaps:
         try:
-            wanted = await self._installers.selectable()
+            wanted = await self._installers.selectable(with_newest=True)
             is_cached = self._installers.is_current
             gaps = [Gap(path) for path, sums in wanted.items() if not await is_cached(path, sums)]
         except HubError as error:

@@ -150,10 +150,9 @@ class PackageFill:
         return not await is_allowed() or await _attempt(attempts, path, download)
 
     async def _installer(self, path: str) -> None:
-        if wanted := (await self._installers.selectable()).get(path):
+        if wanted := (await self._installers.selectable(with_newest=True)).get(path):
             policy = self._installers.policy_of(path.removeprefix(INSTALLERS), wanted).as_fill()
-            async with self._downloader.connection("", policy):
-                await self._cache.download_apart(path, policy)
+            await self._downloader.replace(path, policy)
 
 
 def _added_releases(

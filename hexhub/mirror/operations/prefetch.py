@@ -26,6 +26,10 @@ if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
 POLL_S = 0.05
+OUTDATED_ENTRY = (
+    "the upstream lists it, but serves an outdated registry entry without it; "
+    "purge any caching proxy, or retry later"
+)
 ELIXIR_VERSIONS_TRIED = 2
 
 
@@ -59,6 +63,8 @@ async def fetch_release(
         tarball = FileResult(path, "failed", "the checksum does not match the lock file")
     elif row is not None and row.removed_at is not None:
         tarball = FileResult(path, "removed", "the upstream removed it; mix cannot install it")
+    elif tarball.status == "missing" and await _is_omitted_by_entry(mirror, name, version):
+        tarball = FileResult(path, "missing", OUTDATED_ENTRY)
     results.append(tarball)
     if docs:
         found = await _fetch_docs(mirror, name, version)
@@ -76,6 +82,12 @@ async def fetch_release(
     if mirror.rules.asks_for_licenses and not mirror.upstream.settings.offline:
         results = [await _fetch_licenses(mirror, each) for each in results]
     return await _commit(mirror, results)
+
+
+async def _is_omitted_by_entry(mirror: Mirror, name: str, version: str) -> bool:
+    if mirror.names.source(name) is not PackageSource.UPSTREAM:
+        return False
+    return (await mirror.releases.cached_package(name)).is_only_listed(version)
 
 
 async def fetch_elixir_docs(mirror: Mirror) -> list[FileResult]:

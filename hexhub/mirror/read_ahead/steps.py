@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum, auto
 from functools import partial
 from itertools import islice
@@ -18,7 +18,6 @@ import msgspec
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
-from hexhub.mirror.background.allowance import Allowance
 from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
@@ -30,6 +29,8 @@ from hexhub.schema import PUBLIC
 
 TARBALLS_MAX = 4
 """Concurrent tarballs. Their sizes are unknown in advance, and they share the link with clients."""
+UNSETTLED_FOR = timedelta(hours=1)
+"""A withdrawn advisory or a contradiction can end without a change of any file."""
 DELEGATED_MAX = 32
 """Concurrent steps on other members, whose streams also carry the clients' misses."""
 
@@ -41,7 +42,7 @@ class Step(msgspec.Struct, frozen=True):
     requirement: str | None
     with_tarball: bool = False
     skipped: int = 0
-    """The number of better releases whose dependencies have no allowed version."""
+    """The number of better releases that are in a cooldown, or lack an allowed dependency."""
 
 
 class Outcome(StrEnum):
@@ -62,7 +63,7 @@ class Result(msgspec.Struct, kw_only=True):
     tarball_checksum: bytes | None = None
     dependencies: tuple[Step, ...] = ()
     until: datetime | None = None
-    """When the rules may select another release."""
+    """When the rules may select another release, although the entry is unchanged."""
 
 
 class Steps:
@@ -73,7 +74,7 @@ class Steps:
         files: VerifiedFiles,
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
-        allowance: Allowance,
+        downloader: BudgetedDownloader,
         coordinator: Coordinator,
     ) -> None:
         self._index = index
@@ -81,7 +82,7 @@ class Steps:
         self._files = files
         self._names = names
         self._verdicts = verdicts
-        self._downloader = BudgetedDownloader(index, cache, names, allowance)
+        self._downloader = downloader
         self._coordinator = coordinator
         self._entry_policy = replace(files.package, is_read_ahead=True)
         self._tarball_policy = replace(files.tarball, is_read_ahead=True)
@@ -128,7 +129,10 @@ class Steps:
                     await self._select(step, result)
                     if (path := result.tarball) is not None:
                         holds = partial(self._selects, step, path)
-                        await self._downloader.download(name, path, self._tarball_policy, holds)
+                        policy = self._tarball_policy
+                        is_new = await self._downloader.download(name, path, policy, holds)
+                        if is_new and self._verdicts.rules.asks_for_licenses:
+                            result.until = self._cache.now()  # its own license may block it
                 await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
@@ -154,10 +158,17 @@ class Steps:
         lists = self._verdicts.rules.needs_facts
         known = await self._files.facts.read(step.package, row, lists=lists)
         verdicts = await self._verdicts.of_package(known, download=False)
-        result.until = verdicts.until
+        if lists and not known.is_settled:
+            result.until = self._cache.now() + UNSETTLED_FOR
+
+        def is_selectable(version: str) -> bool:
+            # A cooldown can end during an outage. Until then, the rule refuses every download.
+            is_allowed = verdicts.is_in_cooldown(version) or not verdicts.blocks(version)
+            return is_allowed and not self._verdicts.is_denied(step.package, version)
+
         matching = resolution.candidates(known.releases.values(), step.requirement)
-        allowed = (each for each in matching if not verdicts.blocks(each.version))
-        if (release := next(islice(allowed, step.skipped, None), None)) is not None:
+        selectable = (each for each in matching if is_selectable(each.version))
+        if (release := next(islice(selectable, step.skipped, None), None)) is not None:
             result.tarball_checksum = release.outer_checksum
             result.tarball = tarball_path(step.package, release.version)
             result.dependencies = tuple(
@@ -166,6 +177,10 @@ class Steps:
                 for each in release.dependencies
                 if each.repository in (None, PUBLIC)
             )
+            if verdicts.is_in_cooldown(release.version):
+                result.dependencies += (
+                    Step(step.package, step.requirement, skipped=step.skipped + 1),
+                )
 
     async def _selects(self, step: Step, tarball: str) -> bool:
         await self._select(step, result := Result())

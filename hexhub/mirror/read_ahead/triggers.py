@@ -1,4 +1,4 @@
-"""Starts walks for new and changed packages, and deletes the files that nobody needed.
+"""Starts walks from the packages in use, and deletes the files that none of them needs.
 
 Whether a package needs a walk follows from the tables, so a restart or failover loses no change.
 The records of finished walks only save work.
@@ -7,29 +7,30 @@ The records of finished walks only save work.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Mapping, Set
 from contextvars import Context
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import compress, starmap
 
 from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
-from hexhub.errors import HubError
+from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository.resolution import ANY
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.background.allowance import Allowance
-from hexhub.mirror.background.expiry import UNUSED_AFTER, Expiry
+from hexhub.mirror.background.expiry import Expiry
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
-from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.read_ahead.steps import Outcome, Steps
+from hexhub.mirror.cache.totals import ENTRIES, TARBALLS, group_of
+from hexhub.mirror.cache.usage import Usage
+from hexhub.mirror.eviction import Eviction
+from hexhub.mirror.read_ahead.steps import Outcome, Result, Step, Steps
+from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
 from hexhub.mirror.read_ahead.walk import Walk
-from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, POLL_EVERY_S
-from hexhub.mirror.registry.verified_files import VerifiedFiles
-from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
 from hexhub.runtime.task_runner import Task, for_each
-from hexhub.schema import CachedFile
 
 REPEAT_AFTER = timedelta(days=1)
 RETRY_MIN = timedelta(seconds=25)
@@ -42,9 +43,11 @@ CLIENT_WALKS_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class _Finished:
-    """A walk's selection holds `until` then, unless the rules or one of its entries change."""
+    """A walk's selection holds `until` then, unless the rules, its entries or `versions` change."""
 
     selected: Mapping[str, bytes | None]
+    versions: list[str]
+    """The package's releases in use."""
     rules: int
     until: datetime
     retry_delay: timedelta | None
@@ -55,33 +58,44 @@ class ReadAhead:
     def __init__(
         self,
         index: CacheIndex,
-        cache: FileCache,
-        files: VerifiedFiles,
-        verdicts: UpstreamVerdicts,
+        usage: Usage,
+        poller: ListPoller,
         rules: ActiveRules,
         allowance: Allowance,
         steps: Steps,
+        toolchains: ToolchainReadAhead,
         coordinator: Coordinator,
         expiry: Expiry,
+        eviction: Eviction,
     ) -> None:
         self._index = index
-        self._cache = cache
-        self._files = files
-        self._now = self._cache.now
-        self._verdicts = verdicts
+        self._usage = usage
+        self._poller = poller
+        self._now = rules.now
         self._rules = rules
         self.allowance = allowance
         self.steps = steps
+        self.toolchains = toolchains
         self._expiry = expiry
+        self._eviction = eviction
         self._coordinator = coordinator
         self.client_walks: dict[str, asyncio.Task[None]] = {}
         self._finished: dict[str, _Finished] = {}
+        self._changed: set[str] = set()
+        index.watchers.append(self._note_change)
+        index.use_watchers.append(self._note_change)
+
+    def _note_change(self, path: str | None) -> None:
+        if path is None:
+            self._finished = {}
+        elif self._poller.is_followed and path.startswith((ENTRIES, TARBALLS)):
+            self._changed.add(group_of(path)[1])
 
     def follow(self, name: str, *, with_tarballs: bool) -> None:
         """Start a walk from an entry that a client has requested for the first time."""
         walks = self.client_walks
         if name not in walks and len(walks) < CLIENT_WALKS_MAX and self.allowance.is_available:
-            walk = Walk(self.steps, with_tarballs=with_tarballs, only_new=True)
+            walk = Walk(self.steps, {}, with_tarballs=with_tarballs, only_new=True)
             # The walk outlasts the request, and must not share its trace or log fields.
             walks[name] = asyncio.create_task(walk.run(name, [ANY]), context=Context())
             walks[name].add_done_callback(lambda _: walks.pop(name))
@@ -92,76 +106,78 @@ class ReadAhead:
 
     async def run(self) -> None:
         """Walk from the changed packages that are in use, and delete unneeded files."""
-        if not self._coordinator.is_refresher():
-            return
-        self._expiry.delete_removed()
-        if self._index.is_offline():
+        await self.allowance.track_suspension()
+        is_refresher = self._coordinator.is_refresher()
+        if is_refresher:
+            self._expiry.delete_removed()
+        is_active = is_refresher and not self._index.is_offline()
+        names = await self._usage.packages() if is_active and self.allowance.is_enabled else set()
+        self._poller.is_followed = bool(names)
+        self._finished = {name: walk for name, walk in self._finished.items() if name in names}
+        if not is_active:
             return
         is_expiry_due = await self._expiry.is_due()
-        paths = await self._used_entries() if self.allowance.is_enabled else []
-        self._finished = {path: self._finished[path] for path in paths if path in self._finished}
-        await for_each(paths, partial(self._follow_change, must_select=is_expiry_due), CONCURRENCY)
-        if is_expiry_due:
-            await self._expiry.run(
-                {path for each in self._finished.values() for path in each.selected}
-            )
+        needs_room = self.allowance.is_available and not self.allowance.fits_quota
+        follow = partial(self._walk, {}, must_select=is_expiry_due or needs_room)
+        await for_each(await self._due(names), follow, CONCURRENCY)
+        if (is_expiry_due or needs_room) and self._finished.keys() == names:
+            selected = await self._selected()
+            if needs_room:
+                await self._eviction.make_headroom(selected)
+            if is_expiry_due:
+                await self._expiry.run(selected)
 
-    async def _used_entries(self) -> list[str]:
-        has_cooldown = any(each.kind == "cooldown" for each in self._verdicts.rules.rules)
-        used = await self._index.used_since(PACKAGES, self._now() - IDLE_AFTER)
-        rows = await time_slices.gather(map(self._index.get_any, used))
-        return [row.path for row in rows if row and (has_cooldown or not row.is_first_copy)]
+    async def _selected(self) -> set[str]:
+        selected = set(await self.toolchains.selected())
+        await time_slices.gather(selected.update(each.selected) for each in self._finished.values())
+        return selected
 
-    async def _follow_change(self, path: str, *, must_select: bool) -> None:
+    async def _due(self, names: Set[str]) -> list[str]:
+        """Return the packages to walk. The changed ones precede retries and first walks."""
+        changed, self._changed, now = self._changed, set(), self._now()
+        entries = set(map(entry_path, changed))
+
+        def is_outdated(name: str, walk: _Finished) -> bool:
+            if name in changed and walk.versions != self._usage.versions(name):
+                return True
+            # An evicted file does not count, or a quota would make the hub download it in a loop.
+            rows = filter(None, map(self._index.get, walk.selected.keys() & entries))
+            return any(row.checksum != walk.selected[row.path] for row in rows)
+
+        def is_due(name: str, walk: _Finished) -> bool:
+            if changed and is_outdated(name, walk):
+                self._finished[name] = walk = replace(walk, until=now)
+            return walk.until <= now or walk.rules != self._rules.changes
+
+        walks = list(self._finished.items())
+        due = await time_slices.gather(starmap(is_due, walks))
+        backlog = {name: walk.retry_delay is not None for name, walk in compress(walks, due)}
+        backlog |= {name: name not in changed for name in sorted(names - self._finished.keys())}
+        return sorted(backlog, key=backlog.__getitem__)
+
+    async def _walk(self, results: dict[Step, Result], name: str, *, must_select: bool) -> None:
         """With `must_select`, walk through the cached files even if no download is possible."""
-        last, row, rules = self._finished.get(path), self._index.get(path), self._rules.changes
-        if row is None or (last is not None and self._still_holds(last)):
-            return
         if not (must_select or self.allowance.is_available):
             return
-        name, walk = path.removeprefix(PACKAGES), Walk(self.steps, with_tarballs=True)
-        if not row.is_first_copy or await self._had_cooldown(row):
-            await walk.run(name, self._requirements(name))
-        delay = None
+        last, rules, versions = (
+            self._finished.get(name),
+            self._rules.changes,
+            self._usage.versions(name),
+        )
+        walk, delay = Walk(self.steps, results, with_tarballs=True), None
+        if self._index.get(entry_path(name)) is not None:
+            await walk.run(name, _requirements(versions))
+        # The quota must not evict the tarballs that identify the series.
+        selected = (
+            dict.fromkeys([entry_path(name), *(tarball_path(name, each) for each in versions)])
+            | walk.selected
+        )
         if walk.outcomes - {Outcome.DONE}:
             longest = POSTPONED_MAX if Outcome.POSTPONED in walk.outcomes else FAILED_MAX
-            before = last.retry_delay if last and last.selected == walk.selected else None
+            before = last.retry_delay if last and last.selected == selected else None
             delay = min(2 * before, longest) if before else RETRY_MIN
         until = min([*walk.deadlines, self._now() + (delay or REPEAT_AFTER)])
-        self._finished[path] = _Finished(walk.selected or {path: row.checksum}, rules, until, delay)
-
-    def _still_holds(self, walk: _Finished) -> bool:
-        if walk.rules != self._rules.changes or walk.until <= self._now():
-            return False
-        # An evicted file does not count, or a quota would make the hub download it in a loop.
-        return not any(
-            checksum and (row := self._index.get(path)) and row.checksum != checksum
-            for path, checksum in walk.selected.items()
-        )
-
-    async def _had_cooldown(self, row: CachedFile) -> bool:
-        """For clients, the end of a cooldown is a new release, although the entry is unchanged."""
-        with suppress(HubError):
-            entry = await self._files.read_package(row, remember=False)
-            return await self._verdicts.had_cooldown(entry, row.fetched_at)
-        return False
-
-    def _requirements(self, name: str) -> list[str]:
-        """Return requirements for the highest release, and for each major and minor series in use.
-
-        Warm clients request no tarball, so the latest download counts at any age.
-        """
-        uses = {
-            version: self._index.last_used(row)
-            for version, row in self._index.tarballs(name).items()
-            if not self._index.is_unrequested(row)
-        }
-        since = min(self._now() - UNUSED_AFTER, max(uses.values(), default=self._now()))
-        found = {ANY}
-        for version, used_at in uses.items():
-            if used_at >= since:
-                found |= {f"~> {version}", "~> " + ".".join(version.split(".")[:2])}
-        return sorted(found)
+        self._finished[name] = _Finished(selected, versions, rules, until, delay)
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""
@@ -169,3 +185,16 @@ class ReadAhead:
         for walk in walks:
             walk.cancel()
         await asyncio.gather(*walks, return_exceptions=True)
+
+
+def _requirements(versions: Iterable[str]) -> list[str]:
+    """Return requirements for the highest release, and for each major and minor series."""
+    found = {ANY}
+    for version in versions:
+        major, minor, _ = version.split(".", 2)
+        # A lower release of the series replaces one that is removed or blocked.
+        found |= {
+            f"~> {major}.0",
+            f"~> {major}.{minor}.0" if is_stable(version) else f"~> {version}",
+        }
+    return sorted(found)

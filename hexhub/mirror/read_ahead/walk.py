@@ -17,10 +17,21 @@ FALLBACKS_MAX = 5
 
 
 class Walk:
-    """With `only_new`, it skips the dependencies that a client or another walk has reached."""
+    """With `only_new`, it skips the dependencies that a client or another walk has reached.
 
-    def __init__(self, steps: Steps, *, with_tarballs: bool, only_new: bool = False) -> None:
+    The walks of one run share `results`, because most packages have dependencies in common.
+    """
+
+    def __init__(
+        self,
+        steps: Steps,
+        results: dict[Step, Result],
+        *,
+        with_tarballs: bool,
+        only_new: bool = False,
+    ) -> None:
         self._steps = steps
+        self._results = results
         self._with_tarballs = with_tarballs
         self._only_new = only_new
         self._seen: set[Step] = set()
@@ -71,7 +82,8 @@ class Walk:
                 await self._run(replace(step, with_tarball=True))
 
     async def _run(self, step: Step) -> Result:
-        result = await self._steps.run(step)
+        if (result := self._results.get(step)) is None:
+            result = self._results[step] = await self._steps.run(step)
         self.outcomes.add(result.outcome)
         if result.until is not None:
             self.deadlines.add(result.until)

@@ -92,6 +92,8 @@ class ListPoller:
         """Paths of the packages that clients requested. `PackageRefresher` removes them."""
         self.finished = asyncio.Event()
         """Set after each run of the task."""
+        self.is_followed = False
+        """Whether read-ahead follows any package, and so needs the lists without a client."""
         self.on_finished: Callable[[], None] = lambda: None
         """For a second task, because a task clears the event that wakes it."""
         self.on_confirmed: Callable[[datetime], None] = lambda as_of: None
@@ -229,7 +231,7 @@ class ListPoller:
             return False
         uses = (self._used_at, self._index.recorded_use(USE_MARKER))
         is_unused = all(used is None or now - used >= IDLE_AFTER for used in uses)
-        self._is_idle = is_unused and not self._mode.is_enabled
+        self._is_idle = is_unused and not (self._mode.is_enabled or self.is_followed)
         return not self._is_idle
 
     async def _update(self) -> None:

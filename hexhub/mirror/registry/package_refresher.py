@@ -21,6 +21,7 @@ from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
+from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller, is_recently_used
 from hexhub.mirror.registry.refresh_schedule import RefreshSchedule
 from hexhub.runtime.task_runner import Task, for_each
@@ -49,6 +50,7 @@ class PackageRefresher:
     def __init__(
         self,
         index: CacheIndex,
+        totals: CacheTotals,
         cache: FileCache,
         files: VerifiedFiles,
         poller: ListPoller,
@@ -57,6 +59,7 @@ class PackageRefresher:
         require_public_name: Callable[[str], None],
     ) -> None:
         self._index = index
+        self._totals = totals
         self._cache = cache
         self._files = files
         self._poller = poller
@@ -125,8 +128,9 @@ class PackageRefresher:
         if self._next_scan is not None and self._next_scan - SCAN_EVERY <= now < self._next_scan:
             return []
         self._attempts = {path: at for path, at in self._attempts.items() if now - at < AFTER_USE}
-        uses, found = await index.used_since(PACKAGES, now - IDLE_AFTER), []
-        for count, path in enumerate(sorted(uses, key=uses.__getitem__, reverse=True), 1):
+        uses, found = await self._totals.requested_since(PACKAGES, now - IDLE_AFTER), []
+        for count, name in enumerate(sorted(uses, key=uses.__getitem__, reverse=True), 1):
+            path = PACKAGES + name
             row = None if path in self._attempts else index.get(path)
             if row is not None and self._cache.freshness.age(row) >= REVALIDATE_AFTER:
                 found.append(path)

@@ -55,6 +55,10 @@ class PackageVerdicts:
         """Whether a release is known to be blocked."""
         return version in self.blocked and version not in self.unchecked
 
+    def is_in_cooldown(self, version: str) -> bool:
+        """Whether no automatic rule but a cooldown blocks a release. A `deny` rule may too."""
+        return version in self.blocked and self.blocked[version].until is not None
+
 
 @dataclass(frozen=True, slots=True)
 class ReleaseVerdict:
@@ -231,12 +235,6 @@ class UpstreamVerdicts:
         is_fresh = as_of and fresh and self._cache.now() - as_of < fresh
         if is_fresh or await self._poller.confirmation(entry_path(name)):
             self._index.record_request(tarball_path(name, version))
-
-    async def had_cooldown(self, package: wire.RegistryPackage, at: datetime) -> bool:
-        """Whether any release was too young for the current cooldown rules at an earlier time."""
-        rules = RuleSet([each for each in self.rules.rules if each.kind == "cooldown"])
-        blocked = await self._files.on_thread(lambda: evaluation.blocked(rules, package, at))
-        return next_expiry(blocked) is not None
 
     async def _evaluate(
         self, rules: RuleSet, package: wire.RegistryPackage, own: Mapping[str, Licenses]

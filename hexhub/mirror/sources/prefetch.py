@@ -157,8 +157,8 @@ async def fetch_plan(
             results.append(FileResult(f"{name} ({platform})", EXTERNAL, why))
     if package.uses_cargo and not package.nifs:
         results.append(FileResult(name, EXTERNAL, "it builds with Cargo, which is not mirrored"))
-    elif name in build_downloads.OTHER_DOWNLOADS:
-        results.append(FileResult(name, EXTERNAL, build_downloads.OTHER_DOWNLOADS[name]))
+    elif other := build_downloads.describe_other_download(name):
+        results.append(FileResult(name, EXTERNAL, other))
     for each in package.plugins:
         why = build_downloads.PLUGIN_ADVICE.format(each.name)
         results.append(PluginResult(f"{name} ({each.name})", EXTERNAL, why, each.package))

@@ -13,6 +13,7 @@ import io
 import re
 import zipfile
 import zlib
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from functools import lru_cache
 
@@ -21,6 +22,7 @@ from hexhub.formats.network import time_budgets
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
+from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.mirror.signatures import verification
@@ -32,6 +34,9 @@ _FILE = re.compile(rf"(?:elixir|otp/{_PART}(?:/{_PART})?)/(?P<name>{_PART})")
 """Matches `elixir/v1.18.4-otp-27.zip`, `otp/amd64/ubuntu-24.04/OTP-27.3.tar.gz` and lists."""
 ENDINGS = (".zip", ".tar.gz")
 _LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
+_RELEASE = re.compile(
+    r"(?:v|OTP-)(?P<numbers>\d{1,4}(?:\.\d{1,4}){1,5})(?P<pre>-rc\.?\d{1,4})?(?P<otp>-otp-\d{1,4})?"
+)
 _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 512 * 1024 * 1024
@@ -41,7 +46,10 @@ HOUR = timedelta(hours=1)
 
 
 class Builds:
-    def __init__(self, index: CacheIndex, cache: FileCache, files: VerifiedFiles) -> None:
+    def __init__(
+        self, index: CacheIndex, cache: FileCache, files: VerifiedFiles, usage: Usage
+    ) -> None:
+        self._usage = usage
         self._index = index
         self._cache = cache
         self._files = files
@@ -72,12 +80,44 @@ class Builds:
         """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
         return LISTS if _name(file) == LIST else _build_policy(await self._listed_checksum(file))
 
+    async def selectable(self) -> dict[str, set[str]]:
+        """Return the builds in use and their successors, with the listed checksum of each.
+
+        This sends no request. Raises Unavailable.
+        """
+        cached = [row async for rows in self._index.batches("builds/") for row in rows]
+        found = {}
+        for row in cached:
+            folder, _, file = row.path.rpartition("/")
+            listed = self._index.get(f"{folder}/{LIST}")
+            if listed is None or file == LIST or not self._usage.includes(row):
+                continue
+            sums = await self._read_checksums(listed)
+            name = file.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1])
+            for each in (name, *_successors(name, sums)):
+                if _SUM.fullmatch(sums.get(each, "")):
+                    found[f"{folder}/{each}{file.removeprefix(name)}"] = {sums[each]}
+        return found
+
+    async def is_current(self, path: str, wanted: set[str]) -> bool:
+        """Whether a build is cached with its listed checksum."""
+        row = self._index.get_any(path)
+        return row is not None and row.checksum.hex() in wanted
+
+    def policy_of(self, file: str, wanted: set[str]) -> CachePolicy:
+        """Return the cache policy for a result of `selectable`."""
+        (checksum,) = wanted
+        return _build_policy(bytes.fromhex(checksum))
+
+    async def _read_checksums(self, listed: CachedFile) -> dict[str, str]:
+        body = await self._files.read(listed)
+        return await self._files.on_thread(lambda: _parse_checksums(body))
+
     async def _listed_checksum(self, file: str, newer_than: datetime | None = None) -> bytes | None:
         """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
         folder, _, name = file.rpartition("/")
         listed = await self._cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
-        body = await self._files.read(listed.row)
-        sums = await self._files.on_thread(lambda: _parse_checksums(body))
+        sums = await self._read_checksums(listed.row)
         found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
         if found is None:
             raise NotFound
@@ -89,6 +129,32 @@ class Builds:
 def is_list(file: str) -> bool:
     """Whether a file under `builds/` is a list of builds."""
     return file.endswith(f"/{LIST}")
+
+
+def _successors(name: str, listed: Iterable[str]) -> set[str]:
+    """Return the highest stable release of each series that contains `name`, for the same OTP.
+
+    setup-beam selects those for `latest`, `27`, `27.3` and so on.
+    """
+    if (used := _RELEASE.fullmatch(name)) is None:
+        return set()
+    series = _numbers(used)
+    newer = sorted(
+        (numbers, each[0])
+        for each in filter(None, map(_RELEASE.fullmatch, listed))
+        if not each["pre"] and each["otp"] == used["otp"] and (numbers := _numbers(each)) >= series
+    )
+    highest = {
+        length: each
+        for numbers, each in newer
+        for length in range(len(series) + 1)
+        if numbers[:length] == series[:length]
+    }
+    return set(highest.values())
+
+
+def _numbers(release: re.Match[str]) -> list[int]:
+    return [int(each) for each in release["numbers"].split(".")]
 
 
 def _name(file: str) -> str:

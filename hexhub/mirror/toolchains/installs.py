@@ -19,6 +19,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
+from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.client.upstream import AccessDenied
@@ -42,7 +43,10 @@ _known_digests: LRUCache[bytes, str] = LRUCache(1000)
 
 
 class Installers:
-    def __init__(self, index: CacheIndex, cache: FileCache, files: VerifiedFiles) -> None:
+    def __init__(
+        self, index: CacheIndex, cache: FileCache, files: VerifiedFiles, usage: Usage
+    ) -> None:
+        self._usage = usage
         self._index = index
         self._cache = cache
         self._files = files
@@ -175,23 +179,32 @@ class Installers:
             return row
         return await self._cache.download_apart(path, policy.as_fill())
 
-    async def selectable(self) -> dict[str, set[str]]:
-        """Return the newest builds, and those for the Elixir and OTP versions in use.
+    def outdated_signatures(self) -> dict[str, tuple[datetime, CachePolicy]]:
+        """Return the cached signatures that are older than their list, and the list's time."""
+        found = {}
+        for name in (*OLD_LISTS, *NEW_LISTS):
+            listed, signed = (self._index.get(f"installs/{name}{end}") for end in ("", ".signed"))
+            if listed and signed and self._cache.freshness.checked_at(signed) < listed.fetched_at:
+                found[signed.path] = (listed.fetched_at, _list_policies(name)[1])
+        return found
+
+    async def selectable(self, *, with_newest: bool = False) -> dict[str, set[str]]:
+        """Return the builds for the Elixir and OTP versions in use, and optionally the newest ones.
 
         Each path has its listed SHA-512 checksums. This sends no request. Raises Unavailable.
         """
         cached = [row async for rows in self._index.batches("installs/") for row in rows]
-        used = (row.path for row in cached if not self._index.is_unrequested(row))
+        used = (row.path for row in cached if self._usage.includes(row))
         builds = list(filter(None, (BUILD.fullmatch(each.partition("/")[2]) for each in used)))
         found: dict[str, set[str]] = {}
-        for name in (*NEW_LISTS, *OLD_LISTS):
+        for name in (*NEW_LISTS, *OLD_LISTS) if with_newest else sorted(set(map(_list_of, builds))):
             listed = self._index.get_any(f"installs/{name}")
             rows = _rows(await self._files.read(listed)) if listed else []
             files = [_file(name, row) for row in rows]
-            wanted = {file for file, row in zip(files, rows, strict=True) if row[0] == rows[-1][0]}
+            wanted = {_file(name, row) for row in rows if with_newest and row[0] == rows[-1][0]}
             for build in builds:
                 if _list_of(build) == name:
-                    wanted.update(_successors(build, rows) or [build[0]])
+                    wanted.update(_successors(build, rows), [build[0]])
             for file, row in zip(files, rows, strict=True):
                 if file in wanted and BUILD.fullmatch(file):
                     found.setdefault(f"installs/{file}", set()).add(row[1].lower())

@@ -67,6 +67,7 @@ class CacheImport:
                 add = self._add_package if path.startswith(PACKAGES) else self._add_archive
                 result = await add(path, policy, fetched, at)
                 self._index.record_request(path)
+                self._index.record_use(path, self._cache.now())
                 return result
             before = self._lists_validated_at()
             if path in LISTS:

@@ -17,7 +17,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.errors import NO_PAGE, HubError, NotFound, Unavailable
+from hexhub.errors import NO_PAGE, BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import resource_path
 from hexhub.http import client_workarounds, not_found_messages, responses
@@ -46,10 +46,15 @@ def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
             if call.hub.source_of(PUBLIC, name) is not PackageSource.UPSTREAM:
                 with suppress(NotFound):  # the mirror responds as for any unknown name
                     return await handler(call)
+            document = path(call)
+            if path is not release_path or not client_workarounds.is_gleam(call.user_agent):
+                return await _document(call, mirror, name, document)
             try:
-                return await _document(call, mirror, name, path(call))
-            except Unavailable:
-                if path is not release_path or not client_workarounds.is_gleam(call.user_agent):
+                return await _document(call, mirror, name, document)
+            except (Unavailable, BadUpstreamResponse):
+                pass
+            except NotFound:  # a web filter's 403 looks the same
+                if (await mirror.releases.cached(name, call.path["version"])).release is None:
                     raise
             return await _release_from_tarball(call, mirror, name, call.path["version"])
 

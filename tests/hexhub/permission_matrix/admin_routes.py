@@ -33,6 +33,7 @@ READ = (
     "GET /mirror/evicted",
     "GET /mirror/facts",
     "GET /mirror/rejected",
+    "GET /mirror/suspension",
     "GET /mirror/trust",
     "GET /mirror/removed",
     "GET /mirror/stats",

@@ -288,6 +288,15 @@ async def list_rejected(hub: Hub) -> object:
     ]
 
 
+@routes.get("/mirror/suspension", allow=READ)
+@Spec(scope=Scope.NODE_STATE, returns="{since: time|null, reason: str|null}")
+async def show_suspension(hub: Hub) -> object:
+    """Report whether read-ahead has been suspended on this node for a day or more."""
+    found = hub.mirror and hub.mirror.read_ahead.allowance.lasting_suspension
+    since, reason = found or (None, None)
+    return {"since": since, "reason": reason}
+
+
 @routes.get("/mirror/stats", allow=READ)
 @Spec(
     scope=Scope.NODE_STATE,

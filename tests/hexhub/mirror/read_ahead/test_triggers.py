@@ -1,6 +1,7 @@
 """Which files a change and a client's miss cache."""
 
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.web import Response
@@ -13,11 +14,13 @@ from tests.hexhub.mirror.read_ahead.walks import (
     follow,
     install,
     mirror_of,
+    output,
     release,
     request,
     unrequested,
 )
 from tests.hexhub.mirror.release_checks import add_rules, poll, releases
+from tests.support.locks import mix_lock
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
@@ -45,23 +48,53 @@ async def test_only_the_highest_release_and_the_series_in_use_are_cached(world, 
     }
 
 
-async def test_an_entry_request_counts_as_use_but_only_a_change_starts_a_walk(world, node):
-    await request(node, "/repo/packages/extra")
-    await follow(world, node)
-    assert unrequested(node) == set()
+@pytest.mark.parametrize("path", ["packages/extra", "tarballs/extra-1.0.0.tar"])
+async def test_a_package_is_followed_from_its_first_request(world, node, path):
     world.upstream.publish("extra", "1.0.1")
+    await request(node, f"/repo/{path}")
     await follow(world, node)
     assert unrequested(node) == {"tarballs/extra-1.0.1.tar"}
 
 
-async def test_an_unused_package_is_followed_after_its_next_use(world, node):
-    await world.advance(days=8)
-    await request(node, "/names")
+@pytest.mark.parametrize(("days", "expected"), [(89, WALKED), (91, set())])
+async def test_a_package_is_followed_for_90_days_after_each_request(world, node, days, expected):
+    await follow(world, node)
+    await follow(world, node, days=days)
     await release(world, node)
-    assert unrequested(node) == set()
+    assert unrequested(node) == expected
     await request(node, "/repo/packages/web")
     await follow(world, node)
     assert unrequested(node) == WALKED
+
+
+async def test_a_prefetched_package_is_followed_forever(world, node):
+    await output(node, "add", "web")
+    await follow(world, node, days=1000)
+    await release(world, node)
+    assert unrequested(node) == WALKED
+
+
+async def test_an_imported_package_is_followed(world, node):
+    await world.advance(days=200)
+    await world.transfer(node, other := await world.start("other"))
+    await follow(world, other)
+    await release(world, other)
+    assert unrequested(other) == WALKED
+
+
+async def test_only_the_last_weeks_packages_are_revalidated(world, node):
+    await follow(world, node, days=8)
+    world.upstream.requests.clear()
+    for _ in range(3):
+        await follow(world, node, hours=1)
+    assert world.upstream.requests == {"/names": 3, "/versions": 3}
+
+
+async def test_polling_ends_when_no_package_is_in_use(world, node):
+    await follow(world, node, days=91)
+    world.upstream.requests.clear()
+    await follow(world, node)
+    assert not world.upstream.requests
 
 
 async def test_a_change_of_an_unrequested_dependency_is_followed(world, node):
@@ -80,17 +113,42 @@ async def test_a_restart_loses_no_change(world, node):
     assert unrequested(node) == WALKED
 
 
-@pytest.mark.parametrize("is_first_copy", [False, True])
-async def test_a_release_is_fetched_when_its_cooldown_ends(world, node, is_first_copy):
-    await add_rules(node, "cooldown 1d")
-    await release(world, node, age=timedelta(hours=23))
-    if is_first_copy:
-        await mirror_of(node).eviction.evict_path("packages/web")
-        await install(node, "web-1.0.0")
+async def test_releases_in_a_cooldown_are_cached_but_served_only_after_it(world, node):
+    await add_rules(node, "cooldown 2d", "deny web == 1.0.4")
+    world.upstream.publish("web", "1.0.1")
+    for version, hours in (("1.0.2", 47), ("1.0.3", 1), ("1.0.4", 0)):
+        world.upstream.publish("web", version, age=timedelta(hours=hours))
+    await follow(world, node)
+    cached = {f"tarballs/web-1.0.{patch}.tar" for patch in (1, 2, 3)}
+    assert unrequested(node) == cached
+    paths = ("/repo/tarballs/web-1.0.2.tar", "/tarballs/web-1.0.2.tar")
+    for path in (*paths, "/api/packages/web/releases/1.0.2/download"):
+        assert (await request(node, path)).status == 403
+    assert unrequested(node) == cached
+    adjust(node, retry_attempts=0)
+    world.upstream.statuses = dict.fromkeys(world.upstream.files, 503)
+    await world.advance(hours=2)
+    assert max(await releases(node.hub.nobody, "/repo/packages/web")) == "1.0.2"
+    assert {(await request(node, path)).status for path in paths} == {200}
+
+
+async def test_a_denied_license_selects_the_next_release(world, node):
+    await add_rules(node, "license deny AGPL-*")
+    world.upstream.publish("web", "1.0.2", licenses=["AGPL-3.0-only"])
+    await release(world, node)
+    await follow(world, node)
+    assert unrequested(node) >= WALKED
+
+
+async def test_a_license_rule_with_a_cooldown_repeats_no_walk(world, node, monkeypatch):
+    await add_rules(node, "license deny AGPL-*", "cooldown 7d")
+    world.upstream.publish("extra", "2.0.0", age=timedelta(days=1))
+    await release(world, node, age=timedelta(days=1))
+    for _ in range(2):
         await follow(world, node)
-    assert world.upstream.requests[NEW] == 0
-    await follow(world, node, hours=1)
-    assert unrequested(node) == WALKED
+    monkeypatch.setattr(mirror_of(node).read_ahead.steps, "run", step := AsyncMock())
+    await follow(world, node)
+    step.assert_not_called()
 
 
 async def test_rules_select_the_release_and_apply_when_it_is_served(world, node):
@@ -174,3 +232,27 @@ async def test_a_young_release_is_revalidated_in_the_background(world, node):
     new = mirror_of(node).index.get(NEW[1:])
     assert new.checksum != old.outer_checksum
     assert NEW[1:] in unrequested(node)
+
+
+@pytest.mark.parametrize("response", [403, 404, "web page"])
+async def test_gleam_resolves_a_new_release_while_the_api_is_filtered(world, node, response):
+    async def web_filter(_):
+        if response == "web page":
+            return Response(text="<html>Blocked</html>", content_type="text/html")
+        return Response(status=response)
+
+    await release(world, node)
+    adjust(node, retry_attempts=0)
+    world.upstream.outage = web_filter
+    path, agent = "/api/packages/web/releases/", {"User-Agent": "hexpm (5.0.0)"}
+    found = (await request(node, path + "1.0.1", **agent)).value
+    assert (found["version"], list(found["requirements"])) == ("1.0.1", ["extra"])
+    assert (await request(node, path + "9.0.0", **agent)).status in (404, 502)
+
+
+async def test_a_prefetch_names_an_outdated_entry(world, node, tmp_path):
+    world.upstream.freeze("/packages/web")
+    await release(world, node)
+    (lock := tmp_path / "mix.lock").write_bytes(mix_lock({"web": "1.0.1"}))
+    done = await node("mirror", "add", "--lock", str(lock))
+    assert (done.code, "outdated registry entry" in done.out) == (1, True), done

@@ -179,7 +179,7 @@ async def test_it_expires_after_90_days_unless_a_walk_selects_it(world, node):
         await request(node, "/repo/packages/web")
         await follow(world, node)
         assert unrequested(node) == expected | {"tarballs/web-1.0.2.tar"}
-    await follow(world, node, days=8)
+    await follow(world, node, days=91)
     assert unrequested(node) == set()
     assert world.upstream.requests["/tarballs/web-1.0.2.tar"] == 1
     assert mirror_of(node).cached.tarball("web", "1.0.0")

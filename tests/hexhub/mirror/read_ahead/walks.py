@@ -39,6 +39,7 @@ async def follow(world, *nodes, **later):
     for node in nodes:
         await poll(node)
     for node in nodes:
+        await mirror_of(node).read_ahead.toolchains.run()
         await mirror_of(node).read_ahead.run()
     for node in nodes:
         await settle(node)
