@@ -211,7 +211,7 @@ class Mirror:
         self, mode: CompleteMode, read_ahead: Allowance, clock: Clock
     ) -> CompleteMirror:
         index, cache, files, poller = self.index, self.cache, self.verified, self.poller
-        finder = GapFinder(index, files, self.names, self.verdicts, self.installers)
+        finder = GapFinder(index, self.totals, files, self.names, self.verdicts, self.installers)
         coverage = Coverage(index, files, finder, self.names, self.active_rules, clock.now)
         allowance = FillAllowance(self.upstream, index, poller, mode, self.coordinator, read_ahead)
         downloader = BudgetedDownloader(index, cache, self.names, allowance)

@@ -59,7 +59,7 @@ class CacheIndex:
         is_offline: Callable[[], bool] = lambda: False,
     ) -> None:
         self.is_offline = is_offline
-        self._accepts = accepts
+        self.accepts = accepts
         self._clock = clock
         self._store = store
         self.upstream = upstream
@@ -164,7 +164,7 @@ class CacheIndex:
     def is_usable(self, row: CachedFile) -> bool:
         """Whether this node may serve a file. Administrators pause the mirror during incidents."""
         may_be_unsafe = row.read_ahead_at is not None and (row.removed_at or self.is_offline())
-        return self._accepts(row) and not (may_be_unsafe and self.is_unrequested(row))
+        return self.accepts(row) and not (may_be_unsafe and self.is_unrequested(row))
 
     def is_unrequested(self, row: CachedFile) -> bool:
         """Whether only read-ahead or the complete mirror has fetched a file."""

@@ -101,7 +101,9 @@ class Group(Counts, gc=False):
     newest: CachedPackage | None = None
     """Among the requested archives that the upstream has not removed."""
     admitted_like: CachedFile | None = None
-    """For an entry, a row with the same admission and upstream URL, which many entries share."""
+    """For an entry or `versions`, a shared row with the same admission and upstream URL."""
+    versions: str | None = None
+    """The tarballs' versions, separated by spaces, unless one is removed or admitted differently."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,6 +182,16 @@ class CacheTotals:
         groups = self._groups[folder].items()
         return {name: at for name, each in groups if (at := each.last_request) and at > since}
 
+    def usable_versions(self, name: str, *, if_requested: bool = False) -> list[str] | None:
+        """Return the versions of a package's tarballs if all are usable. None: read their rows."""
+        group = self._groups[TARBALLS].get(name)
+        if group is None or group.versions is None or (TARBALLS, name) in self._changed:
+            return None
+        if if_requested and group.requested_files < group.files:
+            return None
+        sample = group.admitted_like
+        return group.versions.split(" ") if sample and self._index.accepts(sample) else None
+
     def rows(self, view: View, key: GroupKey) -> list[CachedFile]:
         """Return the files of a group, by path."""
         folder, name = key
@@ -226,9 +238,18 @@ class CacheTotals:
         self._sums[folder] = Counts(*map(add, sums, astuple(new)))  # `map` omits a group's extras
         if rows:
             self._groups[folder][name] = new
-            if folder == ENTRIES:
-                (row,) = rows
-                new.admitted_like = self._samples.setdefault((row.admission, row.upstream), row)
+            first = rows[0]
+            if folder == TARBALLS and all(_is_like(row, first) for row in rows):
+                start = len(folder) + len(name) + 1
+                new.versions = " ".join([row.path[start : -len(".tar")] for row in rows])
+            if folder == ENTRIES or new.versions:
+                key_of_sample = (first.admission, first.upstream)
+                new.admitted_like = self._samples.setdefault(key_of_sample, first)
+
+
+def _is_like(row: CachedFile, other: CachedFile) -> bool:
+    is_same = row.admission == other.admission and row.upstream == other.upstream
+    return is_same and row.removed_at is None
 
 
 def _count(key: GroupKey, rows: list[CachedFile], uses: dict[str, datetime]) -> Group:

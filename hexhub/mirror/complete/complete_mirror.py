@@ -89,11 +89,11 @@ class CompleteMirror:
         if not self.mode.is_active:
             coverage.reset()
             return
+        totals = await self._totals.read()  # first, because the comparison uses its groups
         await coverage.update()
         if coverage.is_known:
             stored = coverage.files - coverage.missing.total()
             self._progress.record(self._now(), stored, coverage.missing[Cause.PENDING])
-            totals = await self._totals.read()
             self._bytes = totals.overall.size
             self._mean_size = totals.tarball_bytes // max(1, totals.tarball_files)
 

@@ -14,6 +14,7 @@ from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
@@ -63,12 +64,14 @@ class GapFinder:
     def __init__(
         self,
         index: CacheIndex,
+        totals: CacheTotals,
         files: VerifiedFiles,
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
         installers: Installers,
     ) -> None:
         self._index = index
+        self._totals = totals
         self._files = files
         self._names = names
         self._verdicts = verdicts
@@ -115,6 +118,8 @@ class GapFinder:
         lacks_entry = in_entry is None or not in_entry.issuperset(wanted)
         if entry and in_entry and self._is_newer_than_list(entry):
             wanted += sorted(in_entry.difference(wanted))
+        if not lacks_entry and set(wanted) == set(self._totals.usable_versions(name) or ()):
+            return PackageGaps(len(wanted) + 1)
         stored = self._index.all_tarballs(name)
         missing = [
             version
