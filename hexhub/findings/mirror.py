@@ -113,3 +113,12 @@ def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:
         yield Finding(about, "note", message, fix)
     elif status["state"] != "off":
         yield Finding(about, "ok", message)
+
+
+def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:
+    """Report the age of the last import of a complete mirror, and any transfer that it lacks."""
+    message = f"the last transfer is {state['summary']}"
+    if state["missing"]:
+        yield Finding("transfer", "note", message, "import each of those, or a new full export")
+    elif state["summary"]:
+        yield Finding("transfer", "ok", message)

@@ -162,6 +162,12 @@ class Eviction:
                 path.removeprefix("packages/"), self._cache.now()
             )
 
+    async def measure(self) -> Quota:
+        """Update the used share of the quota, if there is one."""
+        if self._quota.limit:
+            self._quota.used = (await self._totals.read()).quota_bytes
+        return self._quota
+
     async def enforce_quota(self) -> None:
         """Evict the excess, unless the mirror could not fetch an evicted file again."""
         if self._quota.limit and not self._upstream.settings.offline:
@@ -177,8 +183,7 @@ class Eviction:
             return row.path in selected or self._usage.includes(row)
 
         await self._evict_selected(self._select(int(quota.limit * HEADROOM_SHARE), is_needed))
-        quota.used = (await self._totals.read()).quota_bytes
-        self._headroom_at = None if quota.is_below(READ_AHEAD_SHARE) else now
+        self._headroom_at = None if (await self.measure()).is_below(READ_AHEAD_SHARE) else now
 
     async def _evict_selected(self, batches: AsyncIterator[list[CachedFile]]) -> None:
         covered: dict[str, bool] = {}

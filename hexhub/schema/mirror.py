@@ -65,6 +65,7 @@ class CachedFile(Record, kw_only=True):
     row can undo a request.
     `is_fill` marks an unrequested file that only the complete mirror needs. The transaction that
     records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
+    `is_transferred` marks a file from a complete mirror's export, whose import is no request.
     """
 
     path: str
@@ -86,6 +87,7 @@ class CachedFile(Record, kw_only=True):
     failure_reported_at: datetime | None = None
     read_ahead_at: datetime | None = None
     is_fill: bool = False
+    is_transferred: bool = False
     summary: EntrySummary | None = None
 
 
@@ -118,6 +120,22 @@ class FillFailure(Record, kw_only=True):
     reason: str
     since: datetime
     retry_at: datetime
+
+
+@schema.table("mirror_transfers", key=("id",))
+class MirrorTransfer(Record, kw_only=True):
+    """An export of a complete mirror, of which this hub has `imported` the first batches.
+
+    `name` is its file's name. It has only the changes since the export `base_id`, if any.
+    """
+
+    id: str
+    name: str
+    created_at: datetime
+    batches: int
+    imported: int = 0
+    base_id: str | None = None
+    base_name: str | None = None
 
 
 @schema.table("discarded_fill", key=("id",))

@@ -12,6 +12,7 @@ from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.cached_files import with_path
 from hexhub.formats.crypto.checksum import sha256
+from hexhub.formats.repository import transfer_batch
 from tests.aged_hub.nodes import eventually
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person
@@ -163,6 +164,12 @@ async def change_mirror(site: Site) -> None:
     assert site.count(s.ReleaseFacts)
     exported = {"advisories": [aged.advisory("EXPORTED-1", "jason", fixed="2.0.0")]}
     await site.operator("POST", "/mirror/advisories", exported)
+    transfer = {"id": "a1", "name": "mirror.tar", "created_at": at, "batches": 1}
+    await site.operator("POST", "/mirror/transfer", transfer)
+    await site.operator("POST", "/mirror/transfer/batch?id=a1&number=0", transfer_batch.encode([]))
+    await site.operator(
+        "POST", "/mirror/transfer/read", {"paths": [tarball], "lists_at": at}, writes=False
+    )
     for enabled in (True, False):
         await site.operator("POST", "/mirror/complete", {"enabled": enabled})
     await site.form("/admin/upstream", {"wait": "2000"})

@@ -157,6 +157,33 @@ def test_one_node_serves_unused_packages_during_an_outage(tmp_path, upstream, cl
         assert node.stop() == 0
 
 
+def test_an_offline_node_serves_a_full_transfer_and_two_later_ones(tmp_path, upstream, clock):
+    with ExitStack() as stack:
+        nodes = []
+        for name, own in (("connected", {}), ("offline", {"OFFLINE": "true"})):
+            (tmp_path / name).mkdir()
+            nodes.append(RunningNode(tmp_path / name, upstream.settings | clock.settings | own))
+            stack.callback(nodes[-1].stop)
+        connected, offline = nodes
+
+        def transfer(week):
+            since = ("--since", str(tmp_path / f"{week - 1}.tar.index")) if week else ()
+            connected.command("mirror", "export", file := str(tmp_path / f"{week}.tar"), *since)
+            offline.command("mirror", "import", file)
+
+        connected.command("mirror", "complete", "on", "--wait")
+        transfer(0)
+        for week, name in enumerate(UNUSED, 1):
+            upstream.publish(name)
+            if week == 1:
+                upstream.publish(NEW)
+                upstream.publish(LOCKED, [NEW])
+            clock.advance(timedelta(days=7))
+            wait_until_complete([connected], upstream)
+            transfer(week)
+        check_outage(tmp_path, [offline], upstream, clock)
+
+
 def pause_fill(upstream, nodes, tarballs):
     """Let the fill reach this many tarballs, and return the member that waits for the next."""
     upstream.configure(tarballs_max=tarballs)

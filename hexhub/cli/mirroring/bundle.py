@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
+import shlex
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from itertools import chain, groupby
 from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
@@ -24,11 +26,13 @@ from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.mirroring import (
     bundle_advisories,
+    bundle_batches,
     bundle_entries,
     evicted_prefetches,
     source_requests,
     trust,
 )
+from hexhub.cli.mirroring.bundle_batches import CompleteExport, Transfer
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
@@ -44,23 +48,26 @@ from hexhub.cli.mirroring.mirror import (
 )
 from hexhub.schema import PUBLIC
 
-FORMAT = 2
-"""The newest export format. An export that has only the public upstream uses format 1, which every
-release imports. Earlier releases refuse format 2 instead of ignoring its other parts."""
+FORMAT = 3
+"""The newest export format, for a complete mirror. Other exports use 1, which every release imports,
+or 2 with vendors or sources. Earlier releases refuse a format instead of ignoring its new parts."""
 MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
 FACTS_PER_REQUEST = 50
 IN_MEMORY_MAX = 1024 * 1024
-ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
+LISTS = ("names", "versions")
+ORDER = (*LISTS, "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
+TRUNCATED = "If the file is truncated or damaged, transfer it again"
 FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 
 
 @mirror.command("export")
 @example("mirror.tar")
 @example("mirror.tar --upstream oban")
+@example("week-2.tar --since week-1.tar.index")
 @click.argument("file", type=click.Path(dir_okay=False))
 @click.option(
     "--upstream",
@@ -69,19 +76,40 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
     metavar="NAME",
     help="Also export this vendor repository or hex.pm organization. Repeatable.",
 )
+@click.option(
+    "--since",
+    metavar="INDEX",
+    help="Omit the files of an earlier export of a complete mirror, given its .index file.",
+)
 @as_json
 @click.pass_obj
-def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_json: bool) -> None:
+def mirror_export(
+    options: Options, file: str, upstreams: tuple[str, ...], since: str | None, as_json: bool
+) -> None:
     """Export the cache and its upstream signatures for an air-gapped hub.
 
     Upstream files are revalidated first. The output lists those that could not be. Git repositories
-    from sources are exported as last fetched.
+    from sources are exported as last fetched. A complete mirror exports every package without
+    revalidating each, and also writes FILE.index.
     """
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
     sources, evicted = source_requests.exportable(options)
+    complete = bundle_batches.begin_export(options, file, since)
     is_skipped = (named or sources) and is_public_disabled(options)
-    sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
+    sections = {
+        PUBLIC: {"files": []} if is_skipped else _section(options, is_complete=bool(complete))
+    }
     sections |= {name: _section(options, name) for name in named}
+    if complete:
+        sources = [
+            row for row in sources if "sha256" not in row or complete.add(row["url"], row["sha256"])
+        ]
+        for name, section in sections.items():
+            section["files"] = [
+                row
+                for row in section["files"]
+                if _is_index(row) or complete.add(_folder(name) + row["path"], row["sha256"])
+            ]
     # Not in the manifest, because the name may be withheld.
     omitted = evicted + [
         row
@@ -90,45 +118,101 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     ]
     manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
     if named:
-        manifest |= {"format": FORMAT, "upstreams": {name: sections[name] for name in named}}
+        manifest |= {"format": 2, "upstreams": {name: sections[name] for name in named}}
     if sources:
-        manifest |= {"format": FORMAT, "sources": sources}
+        manifest |= {"format": 2, "sources": sources}
     files = [(name, row) for name, section in sections.items() for row in section["files"]]
-    target = Path(file)
     try:
         with (
-            replacing(target, mode=0o600 if named else 0o666) as partial,
-            tarfile.open(fileobj=partial, mode="w", format=tarfile.PAX_FORMAT) as bundle,
+            replacing(Path(file), mode=0o600 if named else 0o666) as output,
+            tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as bundle,
         ):
-            _write(bundle, MANIFEST, [json.dumps(manifest).encode()], target.parent)
-            for name, row in progress(files, len(files), "Exporting"):
-                query = upstream_query(name) | {"path": row["path"]}
-                with options.open("GET", "/mirror/bytes", query=query) as response:
-                    _write(bundle, _folder(name) + row["path"], response.chunks, target.parent)
-            for row in progress(sources, len(sources), "Exporting sources"):
-                query = {"url": row["url"], "kind": row["kind"]}
-                with options.open(
-                    "GET", "/sources/bytes", query=query, timeout_s=FETCH_TIMEOUT_S
-                ) as response:
-                    _write(bundle, row["path"], response.chunks, target.parent)
+            _write_members(options, bundle, Path(file).parent, manifest, files, complete)
+        if complete:
+            complete.index.write(complete.index_path)
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
     stale = [
         row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
     ]
     rows = [*(row for _, row in files), *sources]
-    size = sum(row["size"] for row in rows)
-    text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
+    batches = complete.transfer.batches if complete else []
+    count = len(rows) + sum(each.files for each in batches)
+    size = sum(row["size"] for row in rows) + (complete.size if complete else 0)
+    text = f"Exported {count} files ({format_size(size)}) to {file}"
+    if complete:
+        text += f"\nMirror: {complete.transfer.summary}"
+        text += (
+            f"\nTo export only later changes, add --since {shlex.quote(str(complete.index_path))}"
+        )
     if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
         text = f"{_describe_stale(failed)}\n{text}"
     if unknown := len(stale) - len(failed):
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
-    if tls_only := sum(map(_needs_trust_tls, rows)):
+    if tls_only := sum(map(_needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
         text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
-    counts = {"files": len(rows), "bytes": size, "tls_only": tls_only}
-    show(counts | {"stale": listed, "omitted": omitted}, as_json, text)
+    value = {
+        "files": count,
+        "bytes": size,
+        "tls_only": tls_only,
+        "stale": listed,
+        "omitted": omitted,
+    }
+    if complete:
+        value |= {"complete": complete.status, "index": str(complete.index_path)}
+    show(value, as_json, text)
+
+
+def _write_members(
+    options: Options,
+    bundle: tarfile.TarFile,
+    folder: Path,
+    manifest: dict[str, Any],
+    files: list[tuple[str, dict[str, Any]]],
+    complete: CompleteExport | None,
+) -> None:
+    """A complete mirror's manifest comes last, so a truncated export has none."""
+    if complete is None:
+        _write(bundle, MANIFEST, [_encode_manifest(manifest)], folder)
+    for name, row in progress(files, len(files), "Exporting"):
+        query = upstream_query(name) | {"path": row["path"]}
+        with options.open("GET", "/mirror/bytes", query=query) as response:
+            _write(bundle, _folder(name) + row["path"], response.chunks, folder)
+    sources = manifest.get("sources", [])
+    for row in progress(sources, len(sources), "Exporting sources"):
+        query = {"url": row["url"], "kind": row["kind"]}
+        with options.open(
+            "GET", "/sources/bytes", query=query, timeout_s=FETCH_TIMEOUT_S
+        ) as response:
+            _write(bundle, row["path"], response.chunks, folder)
+    if complete is not None:
+        times = [row["checked_at"] for row in manifest["files"] if row["path"] in LISTS]
+        if len(times) < len(LISTS):
+            raise Failed(
+                "the upstream's lists are not cached; run hexhub doctor, then export again"
+            )
+        lists_at = max(times, key=datetime.fromisoformat)
+        complete.transfer.created_at = datetime.fromisoformat(lists_at)
+        complete.write_batches(lambda name, data: _write(bundle, name, [data], folder), lists_at)
+        manifest = manifest | {"format": FORMAT, "transfer": msgspec.to_builtins(complete.transfer)}
+        _write(bundle, MANIFEST, [_encode_manifest(manifest)], folder)
+
+
+def _encode_manifest(manifest: Mapping[str, Any]) -> bytes:
+    if len(data := json.dumps(manifest).encode()) > MANIFEST_SIZE_MAX:
+        raise Failed(
+            "no hub could import this export, because it has too many files: evict unused ones, "
+            "or export from a connected hub with a complete mirror"
+        )
+    return data
+
+
+def _is_index(row: Mapping[str, Any]) -> bool:
+    """Whether a file lists others. Its time matters even if its content is unchanged."""
+    is_list = row["path"].endswith((".csv", ".signed", "/builds.txt"))
+    return is_list or _kind(row) in (*LISTS, "packages")
 
 
 def _needs_trust_tls(row: Mapping[str, Any]) -> bool:
@@ -139,15 +223,18 @@ def _folder(upstream: str) -> str:
     return FILES if upstream == PUBLIC else f"upstreams/{upstream}/"
 
 
-def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[str, Any]]]:
+def _section(
+    options: Options, upstream: str = PUBLIC, *, is_complete: bool = False
+) -> dict[str, list[dict[str, Any]]]:
     """Revalidate an upstream's files, and return its part of the manifest."""
     query = upstream_query(upstream)
-    cached = _cached_files(options, query)
+    list_files = partial(_cached_files, options, query, is_complete=is_complete)
+    cached = [row for row in list_files() if not row.get("unrequested")]  # the fill renews those
     evicted = bundle_entries.missing_entries(cached)
     refreshed = _refresh(options, query, sorted(cached + evicted, key=_export_order))
     obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
     obsolete -= {row["path"] for row in evicted}  # their tarballs are reported as omitted
-    rows = [row for row in _cached_files(options, query) if not _is_obsolete(row, obsolete)]
+    rows = [row for row in list_files() if not _is_obsolete(row, obsolete)]
     rows, omitted = bundle_entries.omit_unverifiable(rows)
     for path in evicted_prefetches.by_upstream(options).get(upstream, ()):
         omitted.append({"path": path, "reason": evicted_prefetches.REASON})
@@ -168,8 +255,13 @@ def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[st
     }
 
 
-def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:
-    rows = options.request("GET", "/mirror/kept", query=query)
+def _cached_files(
+    options: Options, query: Mapping[str, str], *, is_complete: bool
+) -> list[dict[str, Any]]:
+    if is_complete:  # the batches have its packages
+        rows = options.request("GET", f"{bundle_batches.ROUTE}/files")["files"]
+    else:
+        rows = options.request("GET", "/mirror/kept", query=query)
     return sorted((row for row in rows if _kind(row) in ORDER), key=_export_order)
 
 
@@ -217,7 +309,7 @@ def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[
         if _kind(row) == "packages" and refreshed.get(row["path"], {}).get("status") != "stale"
     ]
     for row in rows:
-        if row["path"] in ("names", "versions"):
+        if row["path"] in LISTS:
             row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
 
 
@@ -274,9 +366,10 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
     """Import a mirror export from another hub.
 
     Each file is verified like a download from the upstream. A cached file that was validated more
-    recently is retained, and upstream removals are applied.
+    recently is retained, and upstream removals are applied. After an interruption, repeat the command.
+    Exit code 10: the export of a complete mirror needs an earlier one, which the hub lacks.
     """
-    results = []
+    results, unlisted = [], None
     try:
         with open_tar(file) as bundle:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
@@ -287,11 +380,18 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
                     "evict unused files on the exporting hub, and export again",
                     ExitCode.USAGE,
                 )
-            sections, sources = _read_manifest(
+            sections, sources, transfer = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
             unsigned = [name for name, each in sections.items() if each.has_tls_only]
+            if (
+                transfer
+                and PUBLIC not in unsigned
+                and any(each.tls_only for each in transfer.batches)
+            ):
+                unsigned.append(PUBLIC)
             trust.require_tls_import(options, unsigned, trust_tls=trust_tls)
+            start = bundle_batches.begin_import(options, transfer) if transfer else 0
 
             def read(name: str) -> Upload | str:
                 """Return a member, or the reason why it cannot be imported."""
@@ -304,15 +404,20 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
                 results += label_results(name, _import_section(options, name, section, read))
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
+            if transfer:
+                problems, unlisted = bundle_batches.import_batches(options, transfer, start, read)
+                results += problems
     except READ_ERRORS as error:
-        raise Failed(f"{file}: not a mirror export: {error}", ExitCode.USAGE) from None
+        raise Failed(f"{file}: not a mirror export: {error}. {TRUNCATED}", ExitCode.USAGE) from None
     if stale := sum(section.stale for section in sections.values()):
         click.echo(
             f"hexhub: {stale} files were stale when they were exported, and may lack "
             "recent advisories, retirements and removals",
             err=True,
         )
-    report_results(results, as_json)
+    report_results(results, as_json, unlisted)
+    if transfer:
+        bundle_batches.report_transfer(options, transfer, as_json=as_json)
 
 
 def _import_section(
@@ -376,8 +481,10 @@ class Section:
         return any(map(_needs_trust_tls, self.files))
 
 
-def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:
-    """Return the section of each upstream, and the content of the allowed sources."""
+def _read_manifest(
+    data: Upload | None,
+) -> tuple[dict[str, Section], list[dict[str, Any]], Transfer | None]:
+    """Return each upstream's section, the allowed sources' content, and a complete mirror's part."""
     try:
         manifest = json.loads(b"".join(data or ()))
         if (number := manifest["format"]) not in range(1, FORMAT + 1):
@@ -388,10 +495,18 @@ def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[s
             row | {key: str(row[key]) for key in ("path", "url", "fetched_at")}
             for row in manifest.get("sources", ())
         ]
-        return {name: _read_section(each) for name, each in sections.items()}, sources
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        transfer = msgspec.convert(manifest.get("transfer"), Transfer | None)
+        return {name: _read_section(each) for name, each in sections.items()}, sources, transfer
+    except (
+        msgspec.ValidationError,
+        ValueError,
+        TypeError,
+        KeyError,
+        AttributeError,
+        RecursionError,
+    ):
         raise Failed(
-            "not a mirror export: the manifest is missing or invalid", ExitCode.USAGE
+            f"not a mirror export: the manifest is missing or invalid. {TRUNCATED}", ExitCode.USAGE
         ) from None
 
 
@@ -445,31 +560,11 @@ def _import_file(
         query["trust_tls"] = "true"
     if superseded:
         # The hub accepts a mismatch with its newer checksums, so it would not report the damage.
-        if _is_damaged(row, data):
-            return file_result(path, "failed", "it is damaged: transfer the export again")
+        if bundle_batches.is_damaged(row.get("sha256"), data):
+            return file_result(path, "failed", bundle_batches.DAMAGED)
         query["superseded"] = "true"
 
-    def upload() -> Any:
-        # The hub compares new lists with every cached package before it responds.
-        headers = {"Content-Length": str(len(data))}
-        with options.open(
-            "POST",
-            "/mirror/bring",
-            query=query,
-            content=data,
-            headers=headers,
-            timeout_s=FETCH_TIMEOUT_S,
-        ) as response:
-            return response.json()
-
-    return _result_of(path, upload)
-
-
-def _is_damaged(row: Mapping[str, Any], data: Upload) -> bool:
-    digest = hashlib.sha256()
-    for chunk in data:
-        digest.update(chunk)
-    return row.get("sha256") not in (None, digest.hexdigest())
+    return _result_of(path, lambda: bundle_batches.upload(options, "/mirror/bring", query, data))
 
 
 def _import_facts(

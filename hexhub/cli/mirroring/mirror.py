@@ -338,16 +338,22 @@ def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
         yield from bar
 
 
-def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
-    """Print the result for each file. Raises Failed unless all of them are cached."""
-    counts = Counter(row["status"] for row in results)
+def report_results(
+    results: list[dict[str, Any]], as_json: bool, unlisted: Counter[str] | None = None
+) -> None:
+    """Print the result for each file. Raises Failed unless all of them are cached.
+
+    `unlisted` has the statuses of further files, which are only counted.
+    """
+    counts = Counter(row["status"] for row in results) + (unlisted or Counter())
+    total = counts.total()
     problems = [row for row in results if row["status"] not in ("had", "fetched")]
     lines = [(row["path"], row["status"], row["why"]) for row in problems]
     sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
-    text = f"{len(results)} files requested: {sums or 'nothing'}"
+    text = f"{total} files requested: {sums or 'nothing'}"
     if lines:
         text = format_table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
-    value = {"requested": len(results), "wanted": len(results), **counts, "files": results}
+    value = {"requested": total, "wanted": total, **counts, "files": results}
     show(value, as_json, text)
     if counts["failed"] or counts["missing"]:
         raise Failed(
@@ -520,6 +526,8 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
             lines.append(f"          suspended: {ahead['suspended']}")
     if (complete := value.get("complete")) and complete["state"] != "off":
         lines.append(f"mirror    {complete['summary']}; {format_size(complete['bytes'])} in all")
+    if transfer := value.get("last_transfer"):
+        lines.append(f"transfer  {transfer}")
     show(value, as_json, "\n".join(lines))
 
 

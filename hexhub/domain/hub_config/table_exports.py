@@ -129,6 +129,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.CachedFileUse,
         s.DiscardedFill,
         s.FillFailure,
+        s.MirrorTransfer,
         s.PrefetchedFile,
         s.ReleaseFacts,
         s.SourceRepository,

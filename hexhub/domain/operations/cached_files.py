@@ -141,8 +141,9 @@ def is_unrequested(view: View, row: CachedFile) -> bool:
 
 def last_request(row: CachedFile, used_at: datetime | None) -> datetime | None:
     """Return when a file was last requested. An archive's first request is only its download."""
-    is_download = row.read_ahead_at is None and not row.path.startswith("packages/")
-    return used_at or (row.fetched_at if is_download else None)
+    if used_at or row.read_ahead_at or row.is_transferred or row.path.startswith("packages/"):
+        return used_at
+    return row.fetched_at
 
 
 def _merge_read_ahead(tx: Transaction, old: CachedFile, row: CachedFile) -> CachedFile:

@@ -85,6 +85,12 @@ class Allowance:
         """Whether the quota leaves room for another tarball."""
         return self.quota.is_below(READ_AHEAD_SHARE)
 
+    @property
+    def needs_room(self) -> bool:
+        """Whether to evict for read-ahead. In an outage, no evicted file could be replaced."""
+        may_evict = self.quota.is_exceeded or not self._upstream.background_obstacle()
+        return self.is_enabled and not self.fits_quota and may_evict
+
     async def describe_suspension(self) -> str | None:
         """Return why read-ahead caches no new releases now, although it is enabled."""
         if not self.is_enabled:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import islice, takewhile
@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 from cachetools import LRUCache
+from msgspec import structs
 
 from cluster import Change, ClusterError, DiskFull, using_disk_reserve
 from hexhub.clock import Clock
@@ -170,6 +171,10 @@ class CacheIndex:
         """Whether only read-ahead or the complete mirror has fetched a file."""
         return row.read_ahead_at is not None and self.recorded_use(row.path) is None
 
+    def is_incidental(self, row: CachedFile | None) -> bool:
+        """Whether the hub has a file only as part of a complete mirror, so it needs no warning."""
+        return bool(row and (row.is_fill or row.is_transferred) and not self.recorded_use(row.path))
+
     def get_any(self, path: str) -> CachedFile | None:
         """Like `get`, however the file was admitted."""
         if path in self._arriving:
@@ -209,7 +214,7 @@ class CacheIndex:
 
     async def batches(
         self, prefix: str = "", size: int = BATCH_ROWS, *, after: str = ""
-    ) -> AsyncIterator[list[CachedFile]]:
+    ) -> AsyncGenerator[list[CachedFile]]:
         """Yield the rows whose path extends `prefix`, without blocking the event loop."""
         while True:
             with self._store.view() as view:
@@ -318,6 +323,11 @@ class CacheIndex:
             if self.is_unrequested(row):
                 self._put_use(row.path, self._clock.now())
                 self._start_flush()  # other nodes must not omit or delete the file
+
+    def retain(self, path: str) -> None:
+        """Treat an unrequested file like one from a complete mirror's export."""
+        if (row := self.get_any(path)) is not None and self.is_unrequested(row):
+            self.put(structs.replace(row, read_ahead_at=None, is_fill=False, is_transferred=True))
 
     def record_use(self, path: str, now: datetime) -> None:
         """Record the use of a file, at most once an hour."""

@@ -154,14 +154,15 @@ class FileCache:
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
         copy = await self.find(path, policy, newer_than, patient=patient, listed=listed)
-        self.record_use(copy, policy)
+        self.record_use(copy)
         return copy
 
-    def record_use(self, copy: CacheResult, policy: CachePolicy) -> None:
+    def record_use(self, copy: CacheResult) -> None:
         """Count a result of `find` as a use of the file."""
         if copy.row.read_ahead_at is not None:
             self._index.record_request(copy.row.path)
-        if copy.state != "miss" or policy.fresh is not None:  # the row has the time of a download
+        # A tarball's row has the time of its download. Other files are replaced under their name.
+        if copy.state != "miss" or not copy.row.path.startswith("tarballs/"):
             self._index.record_use(copy.row.path, self.now())
 
     async def look_up(

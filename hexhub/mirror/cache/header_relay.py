@@ -52,12 +52,12 @@ class HeaderRelay:
         copy = await cache.find(path, policy, patient=not policy.stale, listed=listed)
         if copy.state == "hit" and cache.freshness.headers.get(copy.row) is None:
             if listed and self._mode.is_active and not self._sends_headers():
-                cache.record_use(copy, policy)
+                cache.record_use(copy)
                 return copy
             await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
             copy = await self._renew(copy, policy)
-        cache.record_use(copy, policy)
+        cache.record_use(copy)
         received = cache.freshness.headers.get(copy.row)
         if received is None or not self._expires(received):
             return copy

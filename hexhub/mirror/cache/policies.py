@@ -76,6 +76,8 @@ class CachePolicy:
     """Whether no client has requested the file. A failure then has no effect on clients."""
     is_fill: bool = False
     """Whether the complete mirror fetches the file. It then also has `is_read_ahead`."""
+    is_transfer: bool = False
+    """Whether the file is imported from a complete mirror's export."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
 

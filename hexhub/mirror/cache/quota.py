@@ -16,6 +16,11 @@ class Quota:
     used: float = math.inf
     """The last measurement, plus the background downloads since. Infinite before the first."""
 
+    @property
+    def is_exceeded(self) -> bool:
+        """Whether files must be evicted."""
+        return 0 < self.limit < self.used
+
     def is_below(self, share: float) -> bool:
         """Whether the cache uses less than this share of its quota, or has none."""
         return not self.limit or self.used < self.limit * share

@@ -239,7 +239,10 @@ class FileStorer:
         self._failures.discard(path)
         self._freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self._now()), verified)
+        row = replace(row, is_transferred=policy.is_transfer)
         await self._store_and_index(row, fetched.held, old)
+        if policy.is_transfer:  # it must not displace the files that clients use
+            self._small.discard(row.checksum)
         return row, True
 
     def stores_body(self, policy: CachePolicy) -> bool:

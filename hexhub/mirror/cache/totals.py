@@ -99,7 +99,9 @@ class Group(Counts, gc=False):
     """The earliest download of an unrequested file; without one, the earliest last use."""
     last_request: datetime | None = None
     newest: CachedPackage | None = None
-    """Among the requested archives that the upstream has not removed."""
+    """Among the archives with a request that the upstream has not removed."""
+    is_transferred: bool = False
+    """Whether any file came from a complete mirror's export."""
     admitted_like: CachedFile | None = None
     """For an entry or `versions`, a shared row with the same admission and upstream URL."""
     versions: str | None = None
@@ -273,11 +275,12 @@ def _count(key: GroupKey, rows: list[CachedFile], uses: dict[str, datetime]) -> 
             unrequested_since.append(row.fetched_at)
             continue
         last_uses.append(used_at if used_at and used_at > row.fetched_at else row.fetched_at)
+        group.is_transferred |= row.is_transferred
         if at := last_request(row, used_at):
             group.last_request = max(at, group.last_request or at)
         if row.removed_at is not None:
             group.removed += 1
-        elif newest is None or newest.fetched_at < row.fetched_at:
+        elif at and (newest is None or newest.fetched_at < row.fetched_at):
             newest = row
     if folder in EVICTABLE:
         group.oldest_use = min(unrequested_since or last_uses, default=None)

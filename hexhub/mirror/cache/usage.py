@@ -1,7 +1,8 @@
 """Decides which packages and files are *in use*.
 
 A file is in use for 90 days after a client's request or an import, and for as long as it is marked
-as prefetched. A package is in use if its entry or one of its tarballs is.
+as prefetched. A package is in use if its entry or one of its tarballs is. The import of a complete
+mirror does not count.
 """
 
 from __future__ import annotations

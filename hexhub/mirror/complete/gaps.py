@@ -150,10 +150,7 @@ class GapFinder:
         """Return an entry's versions; None if it is missing or unreadable."""
         if entry is None:
             return None
-        retired = (each for at, each in enumerate(listed.versions) if at in listed.retired)
-        if entry.summary and entry.summary.digest == list_agreement.digest(
-            listed.versions, retired
-        ):
+        if list_agreement.matches(entry.summary, listed):
             return frozenset(listed.versions)
         with suppress(HubError):
             package = await self._files.read_package(entry, remember=False)

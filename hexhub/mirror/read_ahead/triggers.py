@@ -82,6 +82,8 @@ class ReadAhead:
         self.client_walks: dict[str, asyncio.Task[None]] = {}
         self._finished: dict[str, _Finished] = {}
         self._changed: set[str] = set()
+        self._running = asyncio.Lock()
+        self._was_exceeded = False
         index.watchers.append(self._note_change)
         index.use_watchers.append(self._note_change)
 
@@ -106,6 +108,22 @@ class ReadAhead:
 
     async def run(self) -> None:
         """Walk from the changed packages that are in use, and delete unneeded files."""
+        async with self._running:
+            await self._run()
+
+    async def enforce_quota(self) -> None:
+        """Evict the excess. The member whose walks show the unneeded files gets the first turn."""
+        is_exceeded = (await self._eviction.measure()).is_exceeded
+        was_exceeded, self._was_exceeded = self._was_exceeded, is_exceeded
+        if is_exceeded and self.allowance.is_enabled:
+            if self._coordinator.is_refresher():
+                await self.run()
+            elif not was_exceeded:
+                return
+        await self._eviction.enforce_quota()
+
+    async def _run(self) -> None:
+        await self._eviction.measure()
         await self.allowance.track_suspension()
         is_refresher = self._coordinator.is_refresher()
         if is_refresher:
@@ -117,7 +135,7 @@ class ReadAhead:
         if not is_active:
             return
         is_expiry_due = await self._expiry.is_due()
-        needs_room = self.allowance.is_available and not self.allowance.fits_quota
+        needs_room = self.allowance.needs_room
         follow = partial(self._walk, {}, must_select=is_expiry_due or needs_room)
         await for_each(await self._due(names), follow, CONCURRENCY)
         if (is_expiry_due or needs_room) and self._finished.keys() == names:
@@ -129,7 +147,8 @@ class ReadAhead:
 
     async def _selected(self) -> set[str]:
         selected = set(await self.toolchains.selected())
-        await time_slices.gather(selected.update(each.selected) for each in self._finished.values())
+        walks = [each.selected for each in self._finished.values()]
+        await time_slices.gather(map(selected.update, walks))
         return selected
 
     async def _due(self, names: Set[str]) -> list[str]:

@@ -24,6 +24,7 @@ from hexhub.domain.rules.known_package import (
     PackageRecords,
 )
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import FactStore
@@ -42,7 +43,10 @@ class _Memo:
 
 
 class PackageFacts:
-    def __init__(self, cache: FileCache, files: SignedFiles, store: FactStore) -> None:
+    def __init__(
+        self, index: CacheIndex, cache: FileCache, files: SignedFiles, store: FactStore
+    ) -> None:
+        self._index = index
         self._cache = cache
         self._files = files
         self.store = store
@@ -124,7 +128,7 @@ class PackageFacts:
             each.version in known.retained and each.version in known.releases for each in changed
         ):
             log = structlog.get_logger()
-            (log.info if row is not None and row.is_fill else log.warning)(
+            (log.info if self._index.is_incidental(row) else log.warning)(
                 "upstream dropped an advisory or security retirement; retaining it",
                 package=records.name,
             )

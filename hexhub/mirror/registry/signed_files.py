@@ -172,12 +172,16 @@ class SignedFiles:
             (row.path, row.checksum, remember), lambda: self._decode_package(row, remember=remember)
         )
 
-    async def _decode_package(self, row: CachedFile, *, remember: bool) -> wire.RegistryPackage:
-        body, name = await self.read(row), row.path.removeprefix("packages/")
+    async def decode_package(self, row: CachedFile, body: bytes) -> wire.RegistryPackage:
+        """Like `read_package`, for a caller that has the file's bytes."""
+        name = row.path.removeprefix("packages/")
         payload = await self._if_large(lambda: self.trust.read(row, body), len(body))
-        package = await self._if_large(
+        return await self._if_large(
             lambda: verification.verify_package(payload, name, self._repository), len(payload)
         )
+
+    async def _decode_package(self, row: CachedFile, *, remember: bool) -> wire.RegistryPackage:
+        package = await self.decode_package(row, body := await self.read(row))
         if remember:
             self._remember(row.checksum, package)
             if len(body) <= SMALL and hashlib.sha256(body).digest() == row.checksum:

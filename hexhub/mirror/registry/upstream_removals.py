@@ -282,7 +282,7 @@ class UpstreamRemovals:
             cached = self.mark_files(merged)
             if known is None:
                 entry, log = self._index.get_any(entry_path(record.package)), structlog.get_logger()
-                (log.info if entry is not None and entry.is_fill else log.warning)(
+                (log.info if self._index.is_incidental(entry) else log.warning)(
                     "release removed upstream",
                     package=record.package,
                     version=record.version,

@@ -60,7 +60,7 @@ class VerifiedFiles(SignedFiles):
         super().__init__(index, cache, storage, small, detection)
         self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
         """The checksum and admission of each package's latest verified download."""
-        self.facts = PackageFacts(cache, self, facts)
+        self.facts = PackageFacts(index, cache, self, facts)
         self.removals = UpstreamRemovals(index, cache, self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
         cache.peers.on_peer_file = self._note_peer_file

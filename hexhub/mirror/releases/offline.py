@@ -4,14 +4,17 @@ A resolver picks the highest listed version, and fails if its tarball or one of 
 dependencies is not cached. A project can override a dependency, though, and Hex refuses a locked
 version that the registry omits. So a release with an uncached dependency is omitted only if a
 resolver can then pick a lower, complete one, and any cached version satisfies a dependency.
+
+That needs the entries of all dependencies, so `versions` skips it for a complete mirror's packages.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Set
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from itertools import starmap
 from typing import TypeAlias
 
 from hexhub.derived import time_slices
@@ -40,6 +43,8 @@ class _Package:
 
     versions: list[str] | None = None
     releases: Releases | None = None
+    listed: tuple[bytes, bytes] | None = None
+    """Its entry in the upstream's `versions`, and that entry with only the cached releases."""
 
 
 class OfflineRegistry:
@@ -122,6 +127,8 @@ class OfflineRegistry:
 
     def _versions(self, name: str) -> list[str]:
         """Return the versions whose tarball may be served, except the removed ones."""
+        if (summarized := self._totals.usable_versions(name, if_requested=True)) is not None:
+            return summarized
         package = self._package(name)
         if package.versions is None:
             rows = self._index.tarballs(name).items()
@@ -152,27 +159,39 @@ class OfflineRegistry:
         """Return the entries of `names` or `versions`; while offline, only installable releases."""
         if not self._upstream.settings.offline:
             return entries
-        # Unrequested files are hidden, so no other package has a release to offer.
-        names = await self._totals.requested(TARBALLS)
-        found = await time_slices.gather(
-            self._versions(name) if name in entries else [] for name in names
-        )
-        cached = {name: versions for name, versions in zip(names, found, strict=True) if versions}
-        if path == "versions":
-            several = [name for name, versions in cached.items() if len(versions) > 1]
-            unusable = await self._unusable_dependencies(several)
-            for count, name in enumerate(several):
-                offered = _offered(await self._releases(name), unusable)
-                cached[name] = [version for version in cached[name] if version in offered]
-                if count % PACKAGES_PER_TURN == 0:
-                    await asyncio.sleep(0)
+        groups = await self._totals.groups(TARBALLS)
+        chunks, cached = dict[str, bytes](), dict[str, list[str]]()
 
-        def build() -> ListEntries:
+        def add(name: str, entry: bytes) -> None:
+            # Unrequested files are hidden, so no other package has a release to offer.
+            if (group := groups.get(name)) is None or not group.requested_files:
+                return
             if path == "names":
-                return ListEntries(wire.join((entries[name] for name in cached), PUBLIC))
-            return ListEntries(wire.join(_only_versions(entries, cached).values(), PUBLIC))
+                chunks[name] = entry if self._versions(name) else b""
+            elif group.is_transferred:
+                chunks[name] = self._cached_part(name, entry)
+            else:
+                cached[name] = self._versions(name)
 
-        return await self._files.on_thread(build)
+        await time_slices.gather(starmap(add, entries.pairs()))
+        several = {name for name, versions in cached.items() if len(versions) > 1}
+        unusable = await self._unusable_dependencies(several)
+        for count, (name, versions) in enumerate(cached.items(), 1):
+            offered = (
+                _offered(await self._releases(name), unusable) if name in several else versions
+            )
+            chunks[name] = _only_versions(entries[name], set(versions).intersection(offered))
+            if count % PACKAGES_PER_TURN == 0:
+                await asyncio.sleep(0)
+        return await self._files.on_thread(
+            lambda: ListEntries(wire.join(filter(None, chunks.values()), PUBLIC))
+        )
+
+    def _cached_part(self, name: str, entry: bytes) -> bytes:
+        package = self._package(name)
+        if package.listed is None or package.listed[0] != entry:
+            package.listed = entry, _only_versions(entry, set(self._versions(name)))
+        return package.listed[1]
 
 
 def short_lived(copy: CacheResult) -> CacheResult:
@@ -190,20 +209,18 @@ def _offered(releases: Releases, unusable: set[str]) -> frozenset[str]:
     return frozenset(offered)
 
 
-def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, list[str]]) -> dict[str, bytes]:
-    filtered = {}
-    for name, cached in wanted.items():
-        versions = set(cached)
-        (entry,) = wire.decode_versions(wire.join([entries[name]], PUBLIC)).packages
-        indexes = [index for index, version in enumerate(entry.versions) if version in versions]
-        positions = {old: new for new, old in enumerate(indexes)}
-        if indexes:
-            filtered[name] = wire.versions_chunk(
-                wire.VersionsEntry(
-                    name,
-                    tuple(entry.versions[index] for index in indexes),
-                    tuple(positions[each] for each in entry.retired if each in positions),
-                    tuple(positions[each] for each in entry.with_advisories if each in positions),
-                )
-            )
-    return filtered
+def _only_versions(encoded: bytes, versions: Set[str]) -> bytes:
+    """Return an entry of `versions` with only these releases; empty if none is left."""
+    (entry,) = wire.decode_versions(wire.join([encoded], PUBLIC)).packages
+    indexes = [index for index, version in enumerate(entry.versions) if version in versions]
+    if not indexes or len(indexes) == len(entry.versions):
+        return encoded if indexes else b""
+    positions = {old: new for new, old in enumerate(indexes)}
+    return wire.versions_chunk(
+        wire.VersionsEntry(
+            entry.name,
+            tuple(entry.versions[index] for index in indexes),
+            tuple(positions[each] for each in entry.retired if each in positions),
+            tuple(positions[each] for each in entry.with_advisories if each in positions),
+        )
+    )

@@ -70,6 +70,12 @@ def digest(versions: Iterable[str], retired: Iterable[str]) -> bytes:
     return hashlib.blake2b(text.encode(), digest_size=16).digest()
 
 
+def matches(summary: EntrySummary | None, listed: wire.VersionsEntry) -> bool:
+    """Whether an entry has exactly the listed versions and retirements."""
+    retired = (each for at, each in enumerate(listed.versions) if at in listed.retired)
+    return summary is not None and summary.digest == digest(listed.versions, retired)
+
+
 def compare_summary(
     summary: EntrySummary | None,
     listed: ListedPackage | None,

@@ -7,7 +7,7 @@ which releases and advisories once existed, and newer signed lists prove which r
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -16,24 +16,30 @@ import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, SignatureFailure
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
+from hexhub.formats.repository.transfer_batch import TransferredFile
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, Verified
+from hexhub.mirror.cache.totals import group_of
 from hexhub.mirror.client.response_body import Fetched
+from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.upstream_removals import versions_of
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.release_status import ReleaseStatuses
-from hexhub.mirror.signatures import verification
-from hexhub.mirror.signatures.signed_lists import SignedLists
+from hexhub.mirror.signatures import list_agreement, verification
+from hexhub.mirror.signatures.signed_lists import SignedLists, versions_entry
+from hexhub.mirror.signatures.trust import TLS_SETTING, Trust
 from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.runtime.task_runner import for_each
 from hexhub.schema import CachedFile, ReleaseFacts
 
 LISTS = ("names", "versions")
 PACKAGES = "packages/"
+CONCURRENCY = 64
 REMOVED = "the upstream removed it"
 
 
@@ -79,6 +85,39 @@ class CacheImport:
             if path == "versions" or self._lists_validated_at() != before:
                 await self._apply_lists()
             return result
+
+    async def add_batch(
+        self, files: Sequence[TransferredFile], *, trust_tls: bool
+    ) -> list[FileResult]:
+        """Like `add_file`, for a complete mirror's entries and tarballs. Raises Unavailable."""
+        results: list[FileResult] = []
+        superseded: set[str] = set()
+
+        async def add(file: TransferredFile) -> None:
+            path, info = file.path, ResponseInfo(over_tls=trust_tls and file.tls_only)
+            try:
+                policy = await self._cache_policy(path)
+                if len(file.body) > policy.size_max:
+                    raise BadUpstreamResponse(f"it has more than {policy.size_max} bytes")
+                add = self._add_package if path.startswith(PACKAGES) else self._add_archive
+                fetched = Fetched.small(file.body, file.etag, info=info)
+                result = await add(path, replace(policy, is_transfer=True), fetched, file.at)
+                self._index.retain(path)
+            except NotFound:
+                result = FileResult(path, "skipped", "its name is hosted or reserved on this hub")
+            except BadUpstreamResponse as error:
+                is_expected = group_of(path)[1] in superseded
+                why = describe_rejection(error, path, self._files.trust)
+                result = FileResult(path, "superseded" if is_expected else "failed", why)
+            if path.startswith(PACKAGES) and result.status in ("superseded", "removed"):
+                superseded.add(group_of(path)[1])
+            results.append(result)
+
+        async with self._lock:
+            for folder in (PACKAGES, "tarballs/"):  # concurrent writes share a disk sync
+                unique = {each.path: each for each in files if each.path.startswith(folder)}
+                await for_each(unique.values(), add, CONCURRENCY)
+        return results
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
         """Ignore omitted releases, which `_apply_lists` dates by the export."""
@@ -222,12 +261,37 @@ class CacheImport:
         if lists is None:
             return
         async for (row,) in self._index.batches(PACKAGES, 1):
-            if self._cache.freshness.validated_at(row) < lists.as_of:
-                name = row.path.removeprefix(PACKAGES)
+            name = row.path.removeprefix(PACKAGES)
+            if self._cache.freshness.validated_at(row) < lists.as_of and not _matches(row, lists):
                 unreadable = self._files.facts.evidence(row, wire.RegistryPackage(name, ""))
                 entry = await self._files.previous_entry(row) or unreadable
                 if not self._record_unlisted(entry, lists):
                     await self._removals.evict_package(name, lists.as_of)
+
+
+def describe_rejection(
+    error: BadUpstreamResponse, path: str, trust: Trust, option: str = ""
+) -> str:
+    """Add the next step to a file's error. `option` selects its upstream in a command."""
+    if isinstance(error, verification.RolledBack):
+        return (
+            f"{error}. If the upstream made this change, run "
+            f"`hexhub mirror evict --path {path}{option}` and import again"
+        )
+    if not isinstance(error, SignatureFailure):
+        return str(error)
+    advice = "check that both hubs have the same public key for the upstream"
+    if trust.supports_tls:
+        advice += f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
+    return f"{path} has a bad signature: {advice}"
+
+
+def _matches(row: CachedFile, lists: SignedLists) -> bool:
+    """Whether the lists have all releases of an entry, which then need not be read."""
+    with suppress(BadUpstreamResponse):
+        listed = versions_entry(lists.versions, row.path.removeprefix(PACKAGES))
+        return list_agreement.matches(row.summary, listed)
+    return False
 
 
 def _refuse_rollback(

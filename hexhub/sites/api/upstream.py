@@ -25,7 +25,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC
-from hexhub.sites.api import access
+from hexhub.sites.api import access, offline_search
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.shared.content import archives, refusals
 
@@ -149,13 +149,15 @@ async def fill_search_page(
 ) -> list[dict[str, object]]:
     """Return upstream search results to fill the page after the `ours` local matches.
 
-    Returns an empty list if the upstream is unavailable.
+    Returns an empty list during an outage. An offline or paused mirror searches its cache.
     """
     mirror, text = call.hub.mirror, str(call.parameter("search") or "").strip()
     room = min(per_page, page * per_page - ours)
     if mirror is None or room <= 0:
         return []
     offset = max(0, (page - 1) * per_page - ours)
+    if mirror.upstream.settings.offline:
+        return await offline_search.find(call.hub, mirror, text, offset, room)
     pages = range(offset // per_page + 1, (offset + room - 1) // per_page + 2)
     found = await mirror.search.find(text, pages, per_page, call.parameter("sort"))
     start = offset % per_page

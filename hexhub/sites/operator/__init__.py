@@ -34,6 +34,7 @@ from hexhub.sites.operator.maintenance import (
 )
 from hexhub.sites.operator.mirroring import (
     complete_mirror,
+    complete_transfer,
     mirror,
     mirror_advisories,
     mirror_transfer,
@@ -77,6 +78,7 @@ SUBJECTS = (
     jobs,
     members,
     complete_mirror,
+    complete_transfer,
     mirror,
     mirror_advisories,
     mirror_transfer,

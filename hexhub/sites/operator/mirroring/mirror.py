@@ -13,6 +13,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.derived import time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import split_package
+from hexhub.domain.operations import mirror_transfers
 from hexhub.errors import (
     BadUpstreamResponse,
     HubError,
@@ -67,7 +68,8 @@ def _select_package(call: Call, package: str | None) -> tuple[Mirror, str | None
     return require_mirror(call, upstream), package and name
 
 
-def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
+def serialize_file(mirror: Mirror, row: CachedFile) -> dict[str, object]:
+    """Return a cached file in the shape of `CACHED_FILE`."""
     return {
         "path": row.path,
         "size": row.size,
@@ -115,7 +117,7 @@ async def list_cached(
             if len(rows) >= needed:
                 break
     page = list_page(call, rows, key=lambda row: row.path)
-    return await time_slices.gather(_row(mirror, cast("CachedFile", row)) for row in page)
+    return await time_slices.gather(serialize_file(mirror, cast("CachedFile", row)) for row in page)
 
 
 async def _encode_list(
@@ -126,7 +128,9 @@ async def _encode_list(
     separator = b""
     async for rows in batches:
         if rows:
-            yield separator + b",".join(msgspec.json.encode(_row(mirror, row)) for row in rows)
+            yield separator + b",".join(
+                msgspec.json.encode(serialize_file(mirror, row)) for row in rows
+            )
             separator = b","
     yield b"]"
 
@@ -233,7 +237,7 @@ async def evict(
         rows = await mirror.eviction.files_to_evict(quota)
     else:
         raise Invalid({"path": "specify a path, a package or a quota"})
-    value = await time_slices.gather(_row(mirror, row) for row in rows)
+    value = await time_slices.gather(serialize_file(mirror, row) for row in rows)
     if not dry_run:
         if path is not None:
             await mirror.eviction.evict_path(path)
@@ -304,7 +308,8 @@ async def show_suspension(hub: Hub) -> object:
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
-    requests: {'*': int}, under_way=in_flight: int}, complete: """
+    requests: {'*': int}, under_way=in_flight: int}, last_transfer: str|null,
+    complete: """
     + COMPLETE_STATUS
     + "}",
     query=UPSTREAM,
@@ -323,6 +328,8 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         if each.requested_files
     }
     circuit = mirror.upstream.circuit
+    with mirror.store.view() as view:
+        transfer = mirror_transfers.state(view) if mirror.is_public else None
     return {
         "kept": kept,
         "quota": mirror.quota.limit,
@@ -334,6 +341,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "removed_upstream": totals.overall.removed,
         "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
         "complete": mirror.complete.status().as_json(),
+        "last_transfer": transfer and transfer.describe(mirror.now()),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],

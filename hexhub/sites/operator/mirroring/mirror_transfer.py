@@ -25,10 +25,8 @@ from hexhub.http.routes import Routes
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.operations import cache_export, prefetch
-from hexhub.mirror.signatures.trust import (
-    TLS_SETTING,
-)
 from hexhub.mirror.signatures.verification import RolledBack
+from hexhub.mirror.transfers.cache_import import describe_rejection
 from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval
 from hexhub.sites.operator.framework.paging import table_page
@@ -137,18 +135,10 @@ async def import_file(
             result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
-    except RolledBack as error:
-        raise RolledBack(
-            f"{error}. If the upstream made this change, run `hexhub mirror evict --path {path}"
-            f"{'' if mirror.is_public else f' --upstream {mirror.upstream.name}'}` and import again"
-        ) from None
-    except SignatureFailure:
-        advice = "check that both hubs have the same public key for the upstream"
-        if mirror.trust.supports_tls:
-            advice += (
-                f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
-            )
-        raise BadUpstreamResponse(f"{path} has a bad signature: {advice}") from None
+    except (RolledBack, SignatureFailure) as error:
+        option = "" if mirror.is_public else f" --upstream {mirror.upstream.name}"
+        kind = RolledBack if isinstance(error, RolledBack) else BadUpstreamResponse
+        raise kind(describe_rejection(error, path, mirror.trust, option)) from None
     except (NotFound, BadUpstreamResponse):
         if not superseded:
             raise

@@ -6,7 +6,7 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.operations import mirror_settings
+from hexhub.domain.operations import mirror_settings, mirror_transfers
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.health import reports
 from hexhub.http.call import Call
@@ -128,7 +128,10 @@ def state(hub: Hub) -> dict[str, Any] | None:
             ("paused after failures" if circuit.state == "open" else "retrying"),
             "bad",
         )
+    with hub.store.view() as view:
+        transfer = mirror_transfers.state(view)
     return {
+        "transfer": transfer and transfer.describe(hub.now()),
         "sites": [(label, upstream.settings.urls[site]) for site, label in SITES],
         "url": upstream.settings.urls["repo"],
         "words": words,

@@ -23,7 +23,7 @@ async def test_only_the_files_that_nothing_else_needs_are_deleted(world, node):
     before = {row.path: row.checksum for row in mirror_of(node).index.all()}
     await configure(node, complete=False)
     await follow(world, node)
-    deleted = {"tarballs/ash-1.1.0.tar", "tarballs/ash-2.0.0-rc.1.tar", "tarballs/elm-1.1.0.tar"}
+    deleted = {"tarballs/ash-2.0.0-rc.1.tar", "tarballs/elm-1.1.0.tar"}
     assert cached(node) == FILES - deleted | {"tarballs/elm-1.2.0.tar"}
     assert not filled(node)
 

@@ -56,7 +56,7 @@ class Project:
             for name in versions:
                 await get(f"/repo/packages/{name}")
         else:
-            has_requests = self.client == "rebar3" or not self.is_warm
+            has_requests = self.client == "rebar3" or self.cache.isdisjoint(versions.items())
         # rebar3 revalidates its own copies.
         own = self.cache if self.client != "rebar3" else ()
         requested = [each for each in versions.items() if each not in own]

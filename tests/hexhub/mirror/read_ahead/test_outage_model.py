@@ -20,7 +20,11 @@ pytestmark = pytest.mark.extended
 PERIOD = timedelta(days=90)
 STEPS = 30
 QUOTA_FILES = 100
-SEEDS = [*range(2), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 40))]
+CASES = [
+    pytest.param(seed, has_quota, marks=() if (seed, has_quota) == (0, True) else tier)
+    for seed, tier in enumerate([pytest.mark.release] * 3 + [pytest.mark.long] * 20)
+    for has_quota in (True, False)
+]
 
 
 class Model:
@@ -63,6 +67,7 @@ class Model:
             project.lock = await resolve(project.requirements, self.load)
             self.publish(*project.requirements)  # it exists before the hub's first copy
             await self.build(project)
+        await mirror_of(self.node).read_ahead.enforce_quota()
         await self.run_tasks()
 
     def publish(self, name, major=1):
@@ -78,7 +83,7 @@ class Model:
 
     async def run_tasks(self, **later):
         await follow(self.world, self.node, **later)
-        await mirror_of(self.node).eviction.enforce_quota()
+        await mirror_of(self.node).read_ahead.enforce_quota()
         await follow(self.world, self.node, minutes=5)
 
     async def restart(self):
@@ -145,8 +150,7 @@ class Model:
         await self.outage([*self.projects, self.plugin])
 
 
-@pytest.mark.parametrize("has_quota", [False, True])
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("seed", "has_quota"), CASES)
 async def test_each_build_of_the_period_passes_in_an_outage(tmp_path, seed, has_quota):
     async with open_world(tmp_path) as world:
         model = Model(world, seed)

@@ -58,6 +58,18 @@ async def test_only_files_that_are_not_in_use_are_evicted(world, node):
     assert cached(node) == {*OLD[:-3], "web-1.0.0", "web-1.0.1", "extra-1.0.0"}
 
 
+async def test_an_excess_evicts_old_files_before_the_ones_that_were_read_ahead(world, node):
+    quota = mirror_of(node).quota.limit
+    await configure(node, quota=0)
+    await world.advance(days=91)
+    await install(node, "web-1.0.0")
+    await release(world, node)
+    await configure(node, quota=quota)
+    await mirror_of(node := await world.start("hub")).read_ahead.enforce_quota()
+    assert unrequested(node) == WALKED
+    assert len(cached(node)) <= len(OLD) - 1
+
+
 async def test_nothing_is_evicted_for_read_ahead_during_an_outage(world, node, monkeypatch):
     await world.advance(days=91)
     monkeypatch.setattr(mirror_of(node).upstream, "background_obstacle", lambda: "it fails")

@@ -135,6 +135,7 @@ async def test_releases_in_a_cooldown_are_cached_but_served_only_after_it(world,
 async def test_a_denied_license_selects_the_next_release(world, node):
     await add_rules(node, "license deny AGPL-*")
     world.upstream.publish("web", "1.0.2", licenses=["AGPL-3.0-only"])
+    world.upstream.publish("web", "2.0.0")
     await release(world, node)
     await follow(world, node)
     assert unrequested(node) >= WALKED

@@ -12,6 +12,7 @@ from hexhub import schema
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.dependencies import build_downloads
 from hexhub.formats.network import outbound_url
+from hexhub.formats.repository import transfer_batch
 from tests.hexhub import grants
 from tests.hexhub.mirror.sources.nif_packages import LINUX, RELEASES, nif_package
 from tests.hexhub.packages import package
@@ -118,6 +119,9 @@ async def change_mirror(probe):
         "removed": {"name": "plug", "version": "0.9.0", "at": AT},
         "facts": {"facts": [{"package": "plug", "version": "0.9.0"}]},
         "advisories": {"advisories": [advisory("EXPORTED-1", "jason")]},
+        "transfer": {"id": "a1", "name": "mirror.tar", "created_at": AT, "batches": 1},
+        "transfer/batch?id=a1&number=0": transfer_batch.encode([]),
+        "transfer/read": {"paths": [tarball], "lists_at": AT},
     }.items():
         await probe.post(f"{ADMIN}/mirror/{action}", body)
     await probe.post("/admin/cached-packages/plug/forget", {"version": "1.0.0"})
