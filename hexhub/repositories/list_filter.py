@@ -11,7 +11,6 @@ from fnmatch import translate
 
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.formats.repository import registry as wire
-from hexhub.schema import PUBLIC
 
 
 def remove_denied(rules: RuleSet, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
@@ -32,7 +31,7 @@ def remove_denied(rules: RuleSet, path: str, entries: Mapping[str, bytes]) -> di
 
 
 def _remove_versions(rules: RuleSet, entry: bytes) -> bytes | None:
-    (listed,) = wire.decode_versions(wire.join([entry], PUBLIC)).packages
+    listed = wire.decode_versions_chunk(entry)
     versions = enumerate(listed.versions)
     keep = [i for i, version in versions if not rules.applicable(listed.name, version).deny]
     if not keep:

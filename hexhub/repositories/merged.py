@@ -189,7 +189,7 @@ def _raise_dates(entries: dict[str, bytes], dates: Iterable[tuple[str, datetime]
     for name, date in dates:
         if name in entries:
             with suppress(Malformed):
-                (entry,) = wire.decode_names(wire.join([entries[name]], PUBLIC)).packages
+                entry = wire.decode_names_chunk(entries[name])
                 if entry.updated_at is None or entry.updated_at < date:
                     entries[name] = wire.names_chunk(wire.NamesEntry(name, date))
 

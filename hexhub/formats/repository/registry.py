@@ -138,6 +138,16 @@ def encode_policy(policy: Policy) -> bytes:
     ).SerializeToString()
 
 
+def decode_names_chunk(chunk: bytes) -> NamesEntry:
+    """Read one package's part of `names`. Raises Malformed."""
+    return _decode(pb.Names, chunk, lambda names: _decode_names_entry(names.packages[0]))
+
+
+def decode_versions_chunk(chunk: bytes) -> VersionsEntry:
+    """Read one package's part of `versions`. Raises Malformed."""
+    return _decode(pb.Versions, chunk, lambda listed: _decode_versions_entry(listed.packages[0]))
+
+
 def decode_names(payload: bytes) -> Names:
     """Read the payload of `names`. Raises Malformed."""
     return _decode(pb.Names, payload, _decode_names)

@@ -349,7 +349,7 @@ def _updated_at(entry: bytes | None) -> datetime | None:
     """The date in a package's entry of `names`."""
     with suppress(HubError):
         if entry is not None:
-            return wire.decode_names(wire.join([entry], PUBLIC)).packages[0].updated_at
+            return wire.decode_names_chunk(entry).updated_at
     return None
 
 

@@ -50,8 +50,9 @@ class RefreshSchedule:
             self._scope = scope
             self._due_at.clear()
             self.young.clear()
-            async for rows in self._index.batches(PACKAGES):
-                self._changed.update(row.path for row in rows)
+            async for rows in self._index.batches(PACKAGES, BATCH_ROWS):
+                for row in filter(self._index.is_usable, rows):
+                    await self._examine(row, now)
         paths, self._changed = self._changed, set()
         paths.update(path for path, at in self._due_at.items() if at <= now)
         for count, path in enumerate(sorted(paths), 1):
@@ -64,8 +65,11 @@ class RefreshSchedule:
         """Update an entry's records, and return whether it is due."""
         self._due_at.pop(path, None)
         self.young.discard(path)
-        row, is_refresher = self._index.get(path), bool(self._scope and self._scope[0])
-        if row is None or not (is_refresher or now - row.fetched_at < REVERTIBLE):
+        return (row := self._index.get(path)) is not None and await self._examine(row, now)
+
+    async def _examine(self, row: CachedFile, now: datetime) -> bool:
+        path, is_refresher = row.path, bool(self._scope and self._scope[0])
+        if not (is_refresher or now - row.fetched_at < REVERTIBLE):
             return False
         if (agreement := await self._poller.agreement(row)) is None:
             self._changed.add(path)
@@ -85,7 +89,7 @@ class RefreshSchedule:
             return self._poller.held_until(row, agreement) or now
         if agreement.settled_at is not None and not agreement.confirms(checked_at):
             return agreement.settled_at
-        if not self._mode.is_active:
+        if not (self._scope and self._scope[1]):  # the mirror is not complete
             return None
         if agreement.settled_at is None:
             return checked_at + WITH_ADVISORIES

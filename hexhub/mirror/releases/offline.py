@@ -211,7 +211,7 @@ def _offered(releases: Releases, unusable: set[str]) -> frozenset[str]:
 
 def _only_versions(encoded: bytes, versions: Set[str]) -> bytes:
     """Return an entry of `versions` with only these releases; empty if none is left."""
-    (entry,) = wire.decode_versions(wire.join([encoded], PUBLIC)).packages
+    entry = wire.decode_versions_chunk(encoded)
     indexes = [index for index, version in enumerate(entry.versions) if version in versions]
     if not indexes or len(indexes) == len(entry.versions):
         return encoded if indexes else b""

@@ -13,7 +13,6 @@ from datetime import datetime
 from hexhub.errors import BadUpstreamResponse, Malformed
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.signatures.list_entries import ListEntries
-from hexhub.schema import PUBLIC
 
 
 class Unchecked(BadUpstreamResponse):
@@ -50,16 +49,18 @@ class SignedLists:
         Raises BadUpstreamResponse if only one list has it: a CDN caches the lists separately.
         Raises Unchecked if a partial list omits it.
         """
-        if any(each.is_partial and name not in each for each in (self.names, self.versions)):
-            raise Unchecked(f"the upstream's lists are partial, and omit {name}")
         in_names, in_versions = self.names.get(name), self.versions.get(name)
+        if (self.names.is_partial and not in_names) or (
+            self.versions.is_partial and not in_versions
+        ):
+            raise Unchecked(f"the upstream's lists are partial, and omit {name}")
         if (in_names is None) != (in_versions is None):
             raise BadUpstreamResponse(f"the upstream's lists disagree about {name}")
         if in_names is None or in_versions is None:
             return None
         try:
-            (named,) = wire.decode_names(wire.join([in_names], PUBLIC)).packages
-            entry = wire.decode_versions(wire.join([in_versions], PUBLIC)).packages[0]
+            named = wire.decode_names_chunk(in_names)
+            entry = wire.decode_versions_chunk(in_versions)
         except Malformed as error:
             raise BadUpstreamResponse(str(error)) from None
         numbered = dict(enumerate(entry.versions))
@@ -77,7 +78,7 @@ def versions_entry(versions: ListEntries, name: str) -> wire.VersionsEntry:
     if (encoded := versions.get(name)) is None:
         return wire.VersionsEntry(name)
     try:
-        return wire.decode_versions(wire.join([encoded], PUBLIC)).packages[0]
+        return wire.decode_versions_chunk(encoded)
     except Malformed as error:
         raise BadUpstreamResponse(str(error)) from None
 

@@ -121,7 +121,7 @@ async def test_the_files_of_a_disabled_mirror_count_as_used_space(hub):
     assert (await usage.sums(hub.hub)).files == usage.Sum(PACKAGES, 10 * PACKAGES)
 
 
-async def test_a_paused_hub_reads_only_requested_packages_and_each_once(node):
+async def test_a_paused_hub_lists_its_requested_packages_without_reading_their_rows(node):
     hub, mirror = node.hub.hub, node.hub.hub.mirror
     paths = await fill(hub, requested=[1, 2])
     mirror.adjust(replace(mirror.upstream.settings, offline=True, paused=True))
@@ -132,7 +132,7 @@ async def test_a_paused_hub_reads_only_requested_packages_and_each_once(node):
         mirror.index.record_use(paths[3], hub.now())
         assert await mirror.flush()
         assert len(await mirror.offline.filter_index("names", entries)) == 3
-    assert [call.args[0] for call in tarballs.call_args_list] == ["oak001", "oak002", "oak003"]
+    tarballs.assert_not_called()
 
     revision = mirror.offline.revision
     mirror.index.record_use(paths[1], hub.now())
