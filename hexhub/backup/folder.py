@@ -10,7 +10,7 @@ from functools import lru_cache, partial
 from pathlib import Path
 
 from cluster.files import sync_directory_if_possible
-from hexhub.backup import PART, Header, InvalidBackup, catalog, read
+from hexhub.backup import PART, SMALL_MAX, Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import manifest
 from hexhub.backup.threads import run_in_thread
@@ -37,8 +37,12 @@ class BackupFolder:
         entries = catalog.list_directory(self._path)
         for index, entry in enumerate(entries):
             with suppress(InvalidBackup):
-                header = self._read_header(entry)
-                entries[index] = replace(entry, tables_only=header.tables_only)
+                try:
+                    entries[index] = replace(
+                        entry, tables_only=self._read_header(entry).tables_only
+                    )
+                except manifest.DamagedManifest:
+                    entries[index] = replace(entry, complete=False)
         return entries
 
     def _read_header(self, entry: Entry) -> Header:
@@ -46,7 +50,9 @@ class BackupFolder:
         if not entry.is_incremental:
             return read.read_header(path)[0]
         try:
-            return manifest.decode(entry.name, path.read_bytes()).header
+            with path.open("rb") as file:
+                size = min(os.fstat(file.fileno()).st_size, SMALL_MAX)
+                return manifest.decode(entry.name, file.read(size)).header
         except OSError as error:
             raise InvalidBackup(f"{path} cannot be read: {error.strerror}") from None
 

@@ -48,8 +48,10 @@ class References:
     def collect(self, view: View) -> None:
         """Read the references from the backup's tables. Raises OSError."""
         for table in objects.REFERENCING_TABLES:
-            is_hosted = objects.is_hosted(table)
             for row in view.scan(table):
+                is_hosted = objects.is_irreplaceable(
+                    row
+                )  # also a release that the upstream removed
                 for checksum in objects.required_checksums(row):
                     reference = Reference(checksum, objects.describe(row, checksum), is_hosted)
                     self._file.write(msgspec.json.encode(reference) + b"\n")

@@ -12,6 +12,7 @@ from pathlib import Path
 from cluster.lock import LOCK, hold_lock
 from hexhub.backup import catalog
 from hexhub.backup.folder import MARKERS as BACKUP_MARKERS
+from hexhub.backup.incremental.directory import NAMES as INCREMENTAL_NAMES
 from hexhub.backup.restore import CLUSTER, RESTORING
 from hexhub.storage.local import MARKERS, sync_folder
 
@@ -79,7 +80,7 @@ def _is_movable(entry: Path, retained: list[Path]) -> bool:
 def _is_storage_or_backup(name: str) -> bool:
     """STORAGE_PATH and HEXHUB_BACKUP_DIR may be DATA_DIR itself, which no single entry contains."""
     return (
-        name in (MARKERS, BACKUP_MARKERS)
+        name in (MARKERS, BACKUP_MARKERS, *INCREMENTAL_NAMES)
         or OBJECT_DIRECTORY.fullmatch(name) is not None
         or catalog.parse_name(name, catalog.ARCHIVE_SUFFIX) is not None
     )

@@ -17,10 +17,13 @@ from typing import BinaryIO
 
 from cluster.files import sync_directory_if_possible
 from hexhub.backup import PART, catalog
-from hexhub.backup.incremental.backend import BLOBS, Backend, BlobKey
+from hexhub.backup.incremental.backend import BLOBS, INTENTS, TOMBSTONES, Backend, BlobKey
+from hexhub.backup.incremental.checksums import ChecksumSet
+from hexhub.backup.incremental.manifest import split_checksums
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.threads import run_in_thread
-from hexhub.errors import NotFound, Unavailable
+from hexhub.errors import HubError, NotFound, Unavailable
+from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_errors import is_unreadable
@@ -31,6 +34,8 @@ PRUNING_ROOM = 1 << 20
 GROUPS_PER_CALL = 16
 LATEST = "latest-manifest"
 """Names the newest manifest. rsync copies this file first, and the manifests last."""
+NAMES = {each.rstrip("/") for each in (BLOBS, INTENTS, TOMBSTONES, catalog.MANIFESTS, LATEST)}
+"""Everything that the backups create in their directory, besides the ownership markers."""
 _TEMPORARY = re.compile(rf"[0-9a-f]{{32}}\{PART}")
 _GROUP = re.compile(r"[0-9a-f]{3}")
 
@@ -105,6 +110,27 @@ class BackupDirectory(Backend):
         name = await self._read_key(self._key_of(LATEST), CHUNK) or b""
         entry = catalog.parse_name(name.decode(errors="replace"), catalog.MANIFEST_SUFFIX)
         return None if entry in await self.entries() else entry
+
+    async def find_intact(self, entries: list[catalog.Entry]) -> catalog.Entry | None:
+        """Return the last of these backups that has all its files. Only table data is hashed."""
+        stored = ChecksumSet()
+        with suppress(OSError):
+            async for key in self.blob_keys():
+                stored.add(key.checksum)
+        for entry in reversed(entries):
+            with suppress(HubError, OSError):
+                if not entry.is_incremental or await self._has_files(entry, stored):
+                    return entry
+        return None
+
+    async def _has_files(self, entry: catalog.Entry, stored: ChecksumSet) -> bool:
+        backup, absent = await self.read_manifest(entry.name), set[bytes]()
+        for checksum in backup.pages:
+            page = await self.read_page(checksum)
+            await for_each(split_checksums(page.chunks), self.read_table_blob)
+            absent.update(each for each in split_checksums(page.objects) if each not in stored)
+        # The manifest accounts for the objects that the hub itself could not read.
+        return len(absent.difference(backup.missing)) <= (backup.omitted or 0)
 
     async def delete_temporary_files(self) -> None:
         """Delete the files of killed processes. Call this while holding the lease."""

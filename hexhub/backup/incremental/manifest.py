@@ -13,6 +13,10 @@ FORMAT = 1
 CHECKSUM_SIZE = 32
 
 
+class DamagedManifest(InvalidBackup):
+    """A manifest is truncated or corrupt, as opposed to unsupported."""
+
+
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     """One backup. `secret` is the encrypted root secret; `missing` makes it incomplete."""
 
@@ -56,10 +60,10 @@ def decode(name: str, data: bytes) -> Manifest:
             raise InvalidBackup(f"{name} is from a newer HexHub")
         envelope = msgspec.json.decode(data, type=_Envelope)
         if hashlib.sha256(bytes(envelope.backup)).hexdigest() != envelope.sha256:
-            raise InvalidBackup(f"{name} does not match its checksum")
+            raise DamagedManifest(f"{name} does not match its checksum")
         manifest = msgspec.json.decode(envelope.backup, type=Manifest)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise InvalidBackup(f"{name} cannot be read: {error}") from None
+        raise DamagedManifest(f"{name} cannot be read: {error}") from None
     try:
         read.check_supported(manifest.header)
     except InvalidBackup as error:

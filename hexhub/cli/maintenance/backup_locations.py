@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
@@ -19,6 +19,7 @@ from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
+from hexhub.backup.incremental.manifest import DamagedManifest
 from hexhub.backup.restore import Backup
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
@@ -53,7 +54,7 @@ class Selection:
     at: datetime | None
     include_incomplete: bool
     absent: catalog.Entry | None = None
-    """The backup that `open` would have selected, if the directory had its manifest."""
+    """The backup that `open` would have selected, if the directory had its intact manifest."""
 
     def require_newest(self) -> None:
         """Raise Failed for an incomplete copy. Call it last, so that it never blocks a restore."""
@@ -70,12 +71,12 @@ class Selection:
         location = self.location
         if isinstance(location, S3Url):
             async with _connect(options, location) as bucket:
-                entry = await self._choose(bucket)
+                *_, entry = await self._choose(bucket)
                 backup = IncrementalBackup(bucket, await bucket.read_manifest(entry.name))
                 yield f"{location}/{entry.path}", backup
             return
         if location.is_dir():
-            entry = await self._choose(BackupFolder(location))
+            entry = await self._check_copy(location, await self._choose(BackupFolder(location)))
             absent = await BackupDirectory(location).find_absent_manifest()
             if absent and entry.at < absent.at <= (self.at or absent.at):
                 self.absent = absent
@@ -84,7 +85,23 @@ class Selection:
             raise Failed("--at requires a directory or an S3 URL instead of a file", ExitCode.USAGE)
         yield str(location), await open_backup(location)
 
-    async def _choose(self, source: BackupBucket | BackupFolder) -> catalog.Entry:
+    async def _check_copy(self, folder: Path, entries: list[catalog.Entry]) -> catalog.Entry:
+        """Return the last entry, or the previous intact one if its manifest is damaged."""
+        directory, (*earlier, entry) = BackupDirectory(folder), entries
+        earlier = [each for each in earlier if each.complete and each.at < entry.at]
+        intact = await directory.find_intact([*earlier, entry]) if earlier else None
+        if intact is None or intact == entry:
+            return entry
+        try:
+            await directory.read_manifest(entry.name)
+        except DamagedManifest:
+            self.absent = entry
+            return intact
+        _name_intact(entry, intact)
+        return entry
+
+    async def _choose(self, source: BackupBucket | BackupFolder) -> list[catalog.Entry]:
+        """Return the backups in their order, up to the selected one."""
         headers, owner = await source.read_headers(), await ownership.read_owner(source)
         entries = catalog.order(headers, owner)
         entry, skipped = catalog.select(
@@ -114,13 +131,32 @@ class Selection:
                 "file name or with --at",
                 err=True,
             )
-        return entry
+        return entries[: entries.index(entry) + 1]
+
+
+def _name_intact(incomplete: catalog.Entry, intact: catalog.Entry) -> None:
+    click.echo(
+        f"note: {incomplete.name} is incomplete here. The previous intact backup is {intact.name}: "
+        f"select it with --at {intact.at:%Y-%m-%dT%H:%M:%SZ}",
+        err=True,
+    )
+
+
+async def _list_copy(folder: Path) -> list[catalog.Entry]:
+    """A copy that was made during a backup has a manifest without its files."""
+    entries = await BackupFolder(folder).entries()
+    intact = await BackupDirectory(folder).find_intact([each for each in entries if each.complete])
+    if intact and intact != entries[-1] and entries[-1].is_incremental:
+        _name_intact(entries[-1], intact)
+    return [
+        replace(each, complete=False) if not intact or each > intact else each for each in entries
+    ]
 
 
 async def list_entries(options: Options, location: Path | S3Url) -> list[catalog.Entry]:
     """The backups in a directory or bucket, oldest first."""
     if isinstance(location, Path):
-        return await BackupFolder(location).entries()
+        return await _list_copy(location)
     async with _connect(options, location) as bucket:
         return await bucket.entries()
 
