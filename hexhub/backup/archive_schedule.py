@@ -64,7 +64,8 @@ class ArchiveSchedule(DirectorySchedule):
     def _advice(self) -> str:
         # In this order, because the archives are no longer pruned after the switch.
         switch = ". After the next backup, set HEXHUB_BACKUP_TYPE=incremental"
-        room = "lower HEXHUB_BACKUP_KEEP, or enlarge the volume"
+        free = "lower HEXHUB_BACKUP_KEEP" if self.keep > 1 else "free up space"
+        room = f"{free}, or enlarge the volume"
         return room if self.tables_only else room + switch
 
     def _reserve(self, source: write.Source) -> Reserve:
@@ -80,7 +81,7 @@ class ArchiveSchedule(DirectorySchedule):
     async def _require_room(self, source: write.Source) -> None:
         if self.tables_only:
             return
-        measure = partial(_minimum_size, damaged=source.storage.damage)
+        measure = partial(minimum_size, omitted=source.storage.damage)
         needed = await table_scans.read_in_thread(source.node.store, measure)
         if needed <= await self._measure_room(source):
             return
@@ -132,15 +133,15 @@ class ArchiveSchedule(DirectorySchedule):
                 await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
 
 
-def _minimum_size(view: View, damaged: Container[bytes]) -> int:
-    """A lower bound for an archive, which stores each intact object once and uncompressed."""
+def minimum_size(view: View, omitted: Container[bytes]) -> int:
+    """A lower bound for a backup, which stores each other object once and uncompressed."""
     sizes = {row.checksum: row.size for row in view.scan(CachedFile) if not row.is_fill}
     sizes.update((row.checksum, row.size) for row in view.scan(SourceFile) if not row.evicted)
     for release in view.scan(Release):
         sizes.update(
             zip(checksums_of(release), (release.size, release.docs_size or 0), strict=False)
         )
-    return sum(size for checksum, size in sizes.items() if checksum not in damaged)
+    return sum(size for checksum, size in sizes.items() if checksum not in omitted)
 
 
 async def _with_progress(pieces: AsyncIterator[bytes], progress: Progress) -> AsyncIterator[bytes]:

@@ -5,7 +5,7 @@ Listing a directory is free, and operators delete files in it, so no run relies 
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -15,20 +15,23 @@ import structlog
 
 from cluster import ClusterError
 from hexhub.backup import Progress, write
+from hexhub.backup.archive_schedule import minimum_size
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.checksums import ChecksumSet
-from hexhub.backup.incremental.directory import BackupDirectory
+from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.schedule import RESCAN_EVERY
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary
 from hexhub.backup.schedule import require_complete
-from hexhub.domain.operations.backups import Outcome
+from hexhub.derived import table_scans
+from hexhub.domain.operations.backups import Outcome, outcomes
 from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage.marker_files import NO_SPACE
+from hexhub.storage.space_forecast import SpaceForecast
 
 CHECK_CONCURRENCY = 2
 """Leaves threads for the health probe and the ownership markers."""
@@ -44,6 +47,15 @@ class IncrementalDirectorySchedule(DirectorySchedule):
     _intact: ChecksumSet = field(default_factory=ChecksumSet)
     """The blobs that were checked since `_check_began_at`, so that a retry resumes the check."""
     _check_began_at: datetime | None = None
+    _space: SpaceForecast = field(default_factory=SpaceForecast)
+
+    async def forecast_space(self, source: write.Source) -> str | None:
+        with source.node.store.view() as view:  # unlike the samples, this survives a restart
+            size = max((each.size for each in outcomes(view).values()), default=0)
+        with suppress(FileNotFoundError):  # the first backup creates the directory
+            now = source.clock.monotonic()
+            return await self._space.check(self.folder, now, expected=2 * size) or None
+        return None
 
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
         folder = await self._open_for_backup(source)
@@ -60,7 +72,7 @@ class IncrementalDirectorySchedule(DirectorySchedule):
                     if isinstance(error, OSError) and error.errno not in NO_SPACE:
                         raise
                     if not await self._free_space(backend, lease, source):
-                        raise StorageFull(await self._describe_shortage()) from error
+                        raise StorageFull(await self._describe_shortage(backend, source)) from error
 
     async def verify(self, name: str, progress: Progress) -> Summary:
         began_at, self._check_began_at = self._check_began_at, None  # a failure repeats the check
@@ -138,10 +150,25 @@ class IncrementalDirectorySchedule(DirectorySchedule):
             raise StorageFull(f"No space left for the backup in {self.folder}, and {problem}")
         return len(await backend.entries()) < len(before)
 
-    async def _describe_shortage(self) -> str:
-        has_archives = any(not each.is_incremental for each in await self.entries())
-        advice = "move older archives elsewhere" if has_archives else "lower HEXHUB_BACKUP_KEEP"
-        return f"No space left for the backup in {self.folder}: {advice}, or enlarge its volume"
+    async def _describe_shortage(self, backend: BackupDirectory, source: write.Source) -> str:
+        advice = ""
+        if any(not each.is_incremental for each in await self.entries()):
+            advice = "move older archives elsewhere, or "
+        elif await self._fits_with_shortest_retention(backend, source):
+            advice = "lower HEXHUB_BACKUP_KEEP to 1, or "
+        return f"No space left for the backup in {self.folder}: {advice}enlarge its volume"
+
+    async def _fits_with_shortest_retention(
+        self, backend: BackupDirectory, source: write.Source
+    ) -> bool:
+        """Backups share their objects, so deleting restore points often frees next to nothing."""
+        retained, freed = await prune.find_retained_blobs(backend, source.now(), 1), 0
+        async for key in backend.blob_keys():
+            if key.checksum not in retained:
+                freed += (await backend.open(key.checksum)).size
+        needed = await table_scans.read_in_thread(source.node.store, minimum_size, retained)
+        room = await self._measure_room(source)
+        return room < needed + PRUNING_ROOM <= room + freed
 
 
 async def _describe_unreplaced(

@@ -37,7 +37,9 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
     if problem := status["problem"] or latest.get("error"):
         yield Finding(ABOUT, "bad", problem, status.get("command") or RUN)
         return
-    if warning := status.get("space_warning"):
+    if (warning := status.get("space_warning")) and status.get("incremental"):
+        yield Finding("backup space", "bad", warning, "enlarge the volume before backups fail")
+    elif warning:
         yield Finding(
             "backup space",
             "note",

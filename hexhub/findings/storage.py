@@ -56,6 +56,8 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
         yield Finding(about, "bad", f"halted: {status['halted']}", REVIEW)
     else:
         yield Finding(about, "ok", "enabled; no other cluster uses this storage")
+    if warning := status.get("space_warning"):
+        yield Finding("disk", "bad", warning, "enlarge the volume, or free up space on it")
     if status.get("caching_paused"):
         yield Finding(
             "storage",

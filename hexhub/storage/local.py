@@ -506,6 +506,10 @@ class LocalStorage:
         """Create the directory again if it was deleted while this storage was open."""
         await self._run(self._folder.mkdir, parents=True, exist_ok=True)
 
+    @property
+    def folder(self) -> Path:
+        return self._folder
+
     def is_full(self) -> bool:
         """Whether the volume has too little free space for any write."""
         return _is_full(self._folder)

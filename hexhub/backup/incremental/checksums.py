@@ -13,9 +13,9 @@ class ChecksumSet:
     def __init__(self) -> None:
         self._groups: dict[bytes, bytes] = {}
 
-    def __contains__(self, checksum: bytes) -> bool:
+    def __contains__(self, checksum: object) -> bool:
         # A match across two neighbors is as unlikely as a hash collision.
-        return checksum in self._groups.get(checksum[:2], b"")
+        return isinstance(checksum, bytes) and checksum in self._groups.get(checksum[:2], b"")
 
     def __len__(self) -> int:
         return sum(map(len, self._groups.values())) // CHECKSUM_SIZE

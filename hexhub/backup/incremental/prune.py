@@ -90,6 +90,14 @@ async def prune(
         await stored.delete(backend, lease, keys)
 
 
+async def find_retained_blobs(backend: Backend, now: datetime, days: int) -> ChecksumSet:
+    """The blobs that would remain with this retention. Raises InvalidBackup."""
+    pages: dict[bytes, Entry] = {}
+    for each in select_retained(await backend.entries(), now, days):
+        pages |= dict.fromkeys((await backend.read_manifest(each.name)).pages, each)
+    return await _mark(backend, pages, set())
+
+
 async def _mark(backend: Backend, pages: dict[bytes, Entry], announced: set[Entry]) -> ChecksumSet:
     """The blobs of the retained backups, which have these pages, and of the announced ones."""
     announced_pages: set[bytes] = set()

@@ -9,13 +9,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from hexhub.backup import ignore_progress
+from hexhub.backup import ignore_progress, replacement
 from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import NotOwner
 from hexhub.backup.schedule import IncompleteBackup
 from hexhub.errors import StorageFull
+from hexhub.findings.backups import check_backups
 from hexhub.storage.spool import Spool
 from tests.hexhub.backup.command_support import printed_json
 from tests.hexhub.backup.local_site import CACHED, local_site
@@ -65,6 +66,52 @@ async def test_a_copy_without_the_newest_manifest_is_reported_and_still_restores
         assert (output.code, name in output.err) == (10, True)
     assert (tmp_path / "new/data/cluster").is_dir()
     assert (await site.offline("verify", "--at", earlier)).code == 0
+
+
+@pytest.mark.parametrize(("damage", "code"), [("manifest", 10), ("tables", 7), ("object", 10)])
+async def test_an_incomplete_copy_names_the_previous_backup(site, damage, code):
+    (previous,), before = site.names(), set(site.folder.glob("blobs/*/*"))
+    await cache_file(site.node.hub, CACHED[::-1])
+    newest = site.folder / "manifests" / (await site.back_up()).file
+    assert (await site.offline("list")).err == ""
+    if damage == "manifest":
+        newest.write_bytes(newest.read_bytes()[:100])
+    added = set(site.folder.glob("blobs/*/*")) - before
+    for path in {"tables": added, "object": [site.blob(CACHED[::-1])]}.get(damage, ()):
+        path.unlink()
+    listed = await site.offline("list", "--json")
+    assert [each["complete"] for each in printed_json(listed)["backups"]] == [False, True]
+    time = listed.err.partition(f"{previous}: select it with --at ")[2].strip()
+    assert (await site.offline("verify", "--at", time)).code == 0
+    for command in ("verify", "restore"):
+        output = await site.offline(command)
+        assert (output.code, previous in output.out + output.err) == (code, True)
+
+
+async def test_a_replacement_moves_no_file_of_the_backups(site):
+    await site.evict()
+    for _ in range(3):  # pruning creates the remaining directories
+        await site.back_up(days=2)
+    assert replacement.set_aside(site.folder, []) is None
+
+
+async def test_a_filling_volume_is_a_problem_before_a_backup_fails(site, monkeypatch):
+    usage = shutil.disk_usage(site.folder)
+    for used, levels in ((70, []), (79, []), (90, ["bad"])):
+        now = usage._replace(total=100 << 30, used=used << 30, free=(100 - used) << 30)
+        monkeypatch.setattr(shutil, "disk_usage", lambda _, now=now: now)
+        found = check_backups(
+            printed_json(await site.node("backup", "list", "--json")), site.hub.now()
+        )
+        assert [each.level for each in found if each.about == "backup space"] == levels
+
+
+async def test_a_lower_retention_is_not_advised_if_it_frees_too_little(site, monkeypatch):
+    await site.back_up(days=1)
+    await cache_file(site.node.hub, CACHED[::-1])
+    site.limit_volume(monkeypatch, site.used() + PRUNING_ROOM + len(CACHED) // 2)
+    with pytest.raises(StorageFull, match=r": enlarge its volume$"):
+        await site.back_up(days=30)
 
 
 async def test_a_file_without_permissions_is_named_and_replaced(site, monkeypatch):

@@ -28,7 +28,7 @@ routes = Routes(operator_pipeline)
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
     created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
     latest_result: object|null, latest_node: str|null, tables_only: bool, space_warning: str|null,
-    state: str, reason: str, command: str|null}""",
+    incremental: bool, state: str, reason: str, command: str|null}""",
 )
 async def list_backups(hub: Hub) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
@@ -64,6 +64,7 @@ async def list_backups(hub: Hub) -> object:
         "latest_result": outcomes[latest_node] if latest_node else None,
         "latest_node": latest_node,
         "space_warning": space_warning,
+        "incremental": schedule.incremental,
         "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,
     }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from typing import Literal
 
 import msgspec
@@ -22,7 +23,7 @@ from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage import location_state
-from hexhub.storage.backends import is_caching_paused
+from hexhub.storage.backends import is_caching_paused, layers_of
 from hexhub.storage.disk_reserve import caching_on_request
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
@@ -54,7 +55,8 @@ MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|
 STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
     damaged: int, missing: int, unreadable: int,
-    unreadable_replaced: int, caching_paused: bool, state: str, reason: str, command: str|null}"""
+    unreadable_replaced: int, caching_paused: bool, space_warning: str|null,
+    state: str, reason: str, command: str|null}"""
 
 
 @routes.get("/storage", allow=READ)
@@ -164,7 +166,17 @@ async def describe_status(hub: Hub) -> dict[str, object]:
         "unreadable": len(hub.storage.damage.unreadable),
         "unreadable_replaced": hub.storage.damage.unreadable_replaced,
         "caching_paused": await is_caching_paused(hub.storage),
+        "space_warning": await _forecast_space(hub),
     }
+
+
+async def _forecast_space(hub: Hub) -> str | None:
+    settings, now, space = hub.node.settings, hub.clock.monotonic(), hub.files.space
+    warning = await space.check(settings.directory, now, reserve=settings.disk_reserve)
+    if directory := layers_of(hub.storage).directory:
+        with suppress(FileNotFoundError):  # which is reported as a detached storage
+            warning = warning or await space.check(directory.folder, now)
+    return warning or None
 
 
 @routes.get("/storage/sharing", allow=READ)
