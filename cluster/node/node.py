@@ -250,9 +250,12 @@ class Node:
             self.lease_valid() or self._raft.had_lease_within(seconds)
         )
 
-    def stale_members(self, index: int) -> dict[str, float]:
-        """Map each member that has not applied `index` to its remaining seconds of stale reads."""
-        seconds = self.settings.believe_seconds
+    def stale_members(self, index: int, seconds: float | None = None) -> dict[str, float]:
+        """Map each member that has not applied `index` to its remaining seconds of stale reads.
+
+        Such reads last `seconds` after its last lease, by default `believe_seconds`.
+        """
+        seconds = self.settings.believe_seconds if seconds is None else seconds
         return (
             self._raft.stale_members(index, seconds) if self._raft is not None and seconds else {}
         )

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 import re
 from contextvars import ContextVar
 from datetime import UTC, datetime
 
-from hexhub.domain.auth import oauth_clients
+from cluster import Node
+from hexhub.domain.auth import oauth_clients, revocations
 from hexhub.http import stale_routes
 from hexhub.http.call import Call
 
@@ -14,6 +16,8 @@ READ_ONLY_NOTICE = "This node cannot reach the cluster leader and is temporarily
 
 COOKIE = "hexhub-late"
 COOKIE_MAX_AGE_S = 60
+NO_DEADLINE = 99_999_999_999
+"""The largest time that the cookie holds."""
 _LATE = re.compile(r"([a-zA-Z0-9_.-]{1,64})~([0-9]{1,11})")
 
 _late: ContextVar[dict[str, float] | None] = ContextVar("late", default=None)
@@ -46,6 +50,14 @@ def is_git_fetch(call: Call) -> bool:
 def reset() -> None:
     """Clear the state left by an earlier request on this connection."""
     _late.set(None)
+    revocations.has_blocked_public.set(False)
+
+
+def record_revocation(node: Node, index: int) -> None:
+    """Record the members that lack a revocation. An isolated one serves public packages forever."""
+    is_public = revocations.has_blocked_public.get()
+    late = node.stale_members(index, math.inf) if is_public else node.stale_members(index)
+    record_lagging_members(late)
 
 
 def record_lagging_members(late: dict[str, float]) -> None:
@@ -59,7 +71,10 @@ def issue_warning(call: Call) -> str | None:
     late = _late.get()
     if not late:
         return None
-    until = {name: int(call.now.timestamp() + seconds) for name, seconds in late.items()}
+    until = {
+        name: int(min(call.now.timestamp() + seconds, NO_DEADLINE))
+        for name, seconds in late.items()
+    }
     if call.session is not None:
         deadlines = "/".join(f"{name}~{end}" for name, end in until.items())
         call.headers["Set-Cookie"] = (
@@ -76,6 +91,11 @@ def warning_from_cookie(call: Call) -> str | None:
 
 
 def _text(until: dict[str, int]) -> str:
+    if NO_DEADLINE in until.values():
+        return (
+            "Saved, but these unreachable nodes may still serve the affected public packages "
+            f"until they reconnect: {', '.join(until)}. Stop them, or remove them from the load balancer."
+        )
     # Rounded up to the minute, because the time is an upper bound.
     members = ", ".join(
         f"{name} (until {datetime.fromtimestamp(end + 59, UTC):%Y-%m-%d %H:%M} UTC at the latest)"

@@ -371,9 +371,7 @@ async def _open_tables(
     node.store.on_proposal = lambda name, size: disk_failures.record_write()
     node.store.revocation_rules = revocations.RULES
     node.store.check_writes = partial(secret_rotation.reject_stale_values, root)
-    node.store.on_revoked = lambda index: stale_permissions.record_lagging_members(
-        node.stale_members(index)
-    )
+    node.store.on_revoked = partial(stale_permissions.record_revocation, node)
     if not _has_tables(node.store):
         await wait(node)
     await _caught_up(node)

@@ -11,11 +11,13 @@ permissions wait in both directions, because a script may use the new access at 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from typing import Any
 
-from cluster import Record
+from cluster import Record, Transaction
 from hexhub.domain.accounts.memberships import ROLES
 from hexhub.schema import (
+    PUBLIC,
     AcceptedAdvisory,
     Identity,
     Key,
@@ -28,6 +30,20 @@ from hexhub.schema import (
     User,
 )
 from hexhub.schema.access_types import LEVELS
+
+has_blocked_public: ContextVar[bool] = ContextVar("has_blocked_public", default=False)
+"""Whether this request has committed a block that HEXHUB_STALE_RIGHTS does not enforce."""
+
+
+def mark_block(tx: Transaction, repository: str) -> None:
+    """Mark a change in the releases that a repository serves. Public ones need no permission."""
+    tx.mark_revocation()
+    if repository == PUBLIC:
+        tx.after_commit(_record_public_block)
+
+
+def _record_public_block() -> None:
+    has_blocked_public.set(True)
 
 
 def _user(old: User, new: User) -> bool:

@@ -15,6 +15,7 @@ from typing import TypeAlias
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.auth import revocations
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, quotas
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, validation
@@ -91,7 +92,7 @@ def remove_release(
         package = packages.with_changes(package, now, meta=_remaining_meta(tx, package, release))
         tx.put(package)
     _reserve(tx, repository, name, release.version, text, rows, now)
-    tx.mark_revocation()
+    revocations.mark_block(tx, repository)
     params = audit_params.release(package, release) | {"reason": text}
     audit.record(tx, origin, "release.remove", params, now, package=package)
     if is_last:
@@ -163,7 +164,7 @@ def withdraw(
     cascade.cascade_package(tx, "remove", repository, name, now)
     tx.delete(package)
     _reserve(tx, repository, name, "", reason, (), now)
-    tx.mark_revocation()
+    revocations.mark_block(tx, repository)
     params = {"package": audit_params.package(package), "reason": reason}
     audit.record(
         tx, origin, "package.remove", params, now, package=package, organization=organization
