@@ -73,6 +73,7 @@ BEHIND_MAX: Final = 5000
 DEADLINE_SECONDS: Final = 8.0
 REQUEST_SECONDS: Final = 2.0
 TRANSFER_ATTEMPTS: Final = 3
+TRANSFER_POLLS: Final = 4
 RETRY_SECONDS: Final = 0.25
 STALLED_COPY_SECONDS: Final = 300.0
 """The leader abandons the copy for a joining node that makes no progress for this long."""
@@ -281,12 +282,15 @@ class Membership:
             raise
 
     async def transfer(self, name: str | None) -> None:
-        """Transfer leadership. Raises NotJoined, NoLeader."""
+        """Transfer leadership. Raises NotJoined, also if another member is elected, or NoLeader."""
         for _ in range(TRANSFER_ATTEMPTS):  # a leader reports success whichever member is elected
             await self._send_to_leader(Transfer(name))
-            leader = self._node.raft.leader if self._node.raft else None
-            if name is None or (leader is not None and name_of(leader) == name):
-                return
+            for _ in range(TRANSFER_POLLS):  # this node can learn the result after the reply
+                leader = self._node.raft.leader if self._node.raft else None
+                if name is None or (leader is not None and name_of(leader) == name):
+                    return
+                await asyncio.sleep(RETRY_SECONDS)
+        raise NotJoined(f"{name} did not become the leader: try again, or name another voter")
 
     async def _send_to_leader(
         self, request: Request, replies: list[Reply | None] | None = None

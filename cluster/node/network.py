@@ -110,7 +110,7 @@ class Network:
         if not own.cluster:
             return f"{own.name} is not part of a cluster yet", False
         if peer.cluster != own.cluster:
-            return f"{peer.name} is not part of the cluster of {own.name}", False
+            return f"{own.name} and {peer.name} belong to different clusters", False
         return self.versions.rejection_reason(peer), False
 
     def _on_raft(self, link: Link) -> None:

@@ -112,7 +112,12 @@ SOURCES = (
         Check("membership", cluster.check_cluster),
         Check("members", cluster.check_members),
     ),
-    Source("/cluster/clocks", Cost.IO, Check("members", cluster.check_clocks)),
+    Source(
+        "/cluster/clocks",
+        Cost.IO,
+        Check("members", cluster.check_clocks),
+        Check("members", cluster.check_own_clock, is_per_member=True),
+    ),
     Source(
         "/tables",
         Cost.MEMORY,

@@ -42,6 +42,8 @@ UNBLOCK = (
     "allow the upstream in your proxy or web filter, or check HEXHUB_UPSTREAM_AUTH_KEY. "
     "If the block is intended, set HEXHUB_OFFLINE=true"
 )
+OTHER_DATA = re.compile(r"not part of the cluster of|belong to different clusters")
+"""Matches a rejected handshake. The first form, from before 0.10.0, blames the node that dialed."""
 REPLACE = "if it has lost its data, see docs/operations/cluster-recovery.md#replace-a-dead-node"
 
 
@@ -168,6 +170,8 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
             result = "note", "read replica, unreachable; the quorum is unaffected", REACH
         elif refusal := refused.pop(member["address"], None):
             is_empty = "not part of a cluster yet" in refusal
+            if OTHER_DATA.search(refusal):
+                is_empty, refusal = True, f"{name} responds, but without this cluster's data"
             result = "bad", f"handshake failed: {refusal}", REPLACE if is_empty else REFUSED
         else:
             result = "bad", f"unreachable from {state['node']}", REACH
@@ -180,10 +184,19 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
 
 
 def check_clocks(offsets: dict[str, float | None]) -> Iterator[Finding]:
-    """Compare the clock of each member that responded with this node's."""
-    for name, ahead_s in offsets.items():
+    """Compare the clock of each member that responded with this node's, unless that is wrong."""
+    for name, ahead_s in () if any(check_own_clock(offsets)) else offsets.items():
         if ahead_s is not None:
             yield replace(describe_clock(f"of {name}", ahead_s), members=(name,))
+
+
+def check_own_clock(offsets: dict[str, float | None]) -> Iterator[Finding]:
+    """Report this node's clock if it differs from several others, which agree."""
+    known = [each for each in offsets.values() if each is not None]
+    if len(known) > 1 and max(known) - min(known) <= SKEW_NOTE_S < min(map(abs, known)):
+        way = "behind" if known[0] > 0 else "ahead of"
+        message = f"this node's clock is {abs(known[0]):.1f} s {way} those of the other members"
+        yield replace(describe_clock("", known[0]), message=message)
 
 
 def describe_clock(whose: str, ahead_s: float) -> Finding:

@@ -7,6 +7,7 @@ import os
 import time
 from itertools import chain
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -14,7 +15,7 @@ from cluster import Change, Damaged, LinkRefused, Node, NoLeader, NotJoined, Out
 from cluster.consensus import contact, snapshots
 from cluster.consensus.snapshots import load
 from cluster.membership.connection_manager import ConnectionManager
-from cluster.membership.membership import PROBE_FAILURES_MAX
+from cluster.membership.membership import PROBE_FAILURES_MAX, Membership
 from cluster.membership.membership_messages import NodeState, decode_reply
 from cluster.transport.handshake import Link
 from cluster.transport.streams import FrameWriter
@@ -208,6 +209,15 @@ async def test_a_transfer_is_repeated_if_another_member_wins_the_election(member
     monkeypatch.setattr(leader.raft, "transfer", lambda _, done: transfer(winner.raft.member, done))
     await wanted.transfer(wanted.settings.name)
     assert wanted.leading
+
+
+async def test_a_transfer_fails_if_the_member_never_leads(members, monkeypatch):
+    nodes = await members.three()
+    leader = await members.leader(*nodes)
+    wanted = next(each for each in nodes if each is not leader)
+    monkeypatch.setattr(Membership, "_send_to_leader", AsyncMock())  # another member always wins
+    with pytest.raises(NotJoined, match="did not become the leader"):
+        await wanted.transfer(wanted.settings.name)
 
 
 async def test_a_member_that_leaves_restarts_as_an_empty_single_node(members: Members) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.findings import storage, tables
+from hexhub.findings import cluster, storage, tables
 
 
 def test_an_incomplete_comparison_has_its_time_and_the_command_that_repeats_it():
@@ -19,3 +19,29 @@ def test_only_a_bucket_is_reported_as_shared(kind, start):
     (found,) = storage.check_sharing(status)
     assert (found.check, found.level) == ("shared storage", "ok")
     assert found.message.startswith(start)
+
+
+@pytest.mark.parametrize(
+    "refusal", ["b is not part of the cluster of a", "a and b belong to different clusters"]
+)
+def test_an_emptied_member_gets_no_remedy_for_a_healthy_one(refusal):
+    member = {"name": "a", "address": "10.0.0.1:5000", "reachable": False}
+    state = {"node": "b", "members": [member], "refused": {member["address"]: refusal}}
+    (found,) = cluster.check_members(state)
+    assert (found.members, found.fix) == (("a",), cluster.REPLACE)
+    assert "b" not in found.message.split()
+
+
+@pytest.mark.parametrize(
+    ("offsets", "blamed"),
+    [
+        ({"a": 90.0, "b": 90.5}, ["own"]),
+        ({"a": 90.0, "b": 0.0}, ["a"]),
+        ({"a": 90.0, "b": None}, ["a"]),
+        ({"a": 90.0, "b": -90.0}, ["a", "b"]),
+        ({"a": 0.0, "b": 0.0}, []),
+    ],
+)
+def test_the_clock_that_differs_from_the_others_is_blamed(offsets, blamed):
+    found = [*cluster.check_clocks(offsets), *cluster.check_own_clock(offsets)]
+    assert ["".join(f.members) or "own" for f in found if f.level == "bad"] == blamed
