@@ -21,6 +21,7 @@ from typing import Any
 
 from hexhub.config import DEFAULT, Config, load, make_data_dir
 from hexhub.errors import CannotStart
+from hexhub.health.service_state import ServiceState
 from hexhub.local import control_socket
 from hexhub.local.nodes import RunningNode, Watch, list_crashed, nodes, watch
 
@@ -285,6 +286,10 @@ def status(*, as_json: bool) -> int:
     elif not found:
         print("no node runs from this checkout")
     else:
+        print(
+            *_describe_service({node.name: cluster for node, _, cluster in found if cluster}),
+            sep="\n",
+        )
         for node, health, cluster in found:
             process = f"{node.url}  pid {node.pid}  " if node.pid else ""
             print(
@@ -297,6 +302,16 @@ def status(*, as_json: bool) -> int:
     if not found:
         return 3
     return 0 if all(health == "healthy" for _, health, _ in registered) else 1
+
+
+def _describe_service(clusters: dict[str, dict[str, Any]]) -> list[str]:
+    """Return one line for each view: the nodes may be separate hubs, or partitioned."""
+    views: dict[str, list[str]] = {}
+    for name, each in clusters.items():
+        views.setdefault(ServiceState.from_status(each).describe(), []).append(name)
+    if len(views) > 1:
+        return [f"{', '.join(names)}: {text}" for text, names in views.items()]
+    return list(views) or [ServiceState().describe()]
 
 
 def _stopped_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
@@ -393,6 +408,12 @@ def join(config: Config, target: str, *, discard: str | None, replica: bool) -> 
             code = _post(node, "/cluster/join", body) or _wait_for_membership(node)
             if code == 0:
                 print(f"{node.name} joined {wanted}" + (" as a read replica" if replica else ""))
+                if (
+                    not replica
+                    and _cluster(node).get("empty_start", {}).get(node.name) == "creates"
+                ):
+                    hint = "set HEXHUB_CLUSTER_JOIN to the list of all voters on each of them"
+                    print(f"note: {hint}, or an emptied one starts a new hub", file=sys.stderr)
             worst = max(worst, code)
     return worst
 

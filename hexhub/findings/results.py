@@ -5,7 +5,7 @@ Reports need no write, so the list remains available with a full disk or without
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import islice
@@ -19,9 +19,12 @@ from hexhub.findings.catalog import SOURCES, Check, Cost, Source
 from hexhub.findings.cluster import REACH
 from hexhub.findings.finding import Finding, by_severity, merge_identical, unchecked
 from hexhub.findings.history import History
+from hexhub.findings.service import check_service
 from hexhub.findings.vitals import Vitals, VitalsMeter
+from hexhub.health import service_state
 from hexhub.health.member_health import MemberHealth
-from hexhub.health.reports import NEVER
+from hexhub.health.reports import NEVER, STORAGE, WRITE
+from hexhub.health.service_state import DRAINED, Readiness, ServiceState
 
 SHARED_BYTES_MAX = 16 * 1024
 SHARED_AGES_MAX = 50
@@ -47,6 +50,8 @@ class SharedFindings(msgspec.Struct, frozen=True, kw_only=True):
     drain_ages: dict[str, float] = {}
     """The seconds since each member was drained."""
     problem_ages: dict[str, float] = {}
+    reported_outages: set[str] = set()
+    """The failing actions about which a member has sent an email. Since 0.10.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +72,9 @@ class Findings:
         self._drained_at: dict[str, float] = {}
         self.history = History(clock)
         self.meter = VitalsMeter(health.node, clock)
+        self.reported_outages: set[str] = set()
+        self.replicates_objects: Callable[[], bool] = bool
+        """Whether a publish stores its tarball on a majority of the voters. The node sets it."""
 
     def observe(self) -> None:
         """Update the history."""
@@ -97,6 +105,30 @@ class Findings:
         """Return the figures of this node and the reachable members."""
         found = {name: each.vitals for name, each in self.received().items() if each.vitals}
         return found | {self._health.name: self.meter.read()}
+
+    def readiness(self) -> dict[str, Readiness | None]:
+        """Return the health checks of this node and the reachable members; None if unknown."""
+        node = self._health.node  # replicas do not connect to each other
+        found = dict.fromkeys(
+            each.name
+            for each in node.members()
+            if each.reachable or (node.replica and each.replica)
+        )
+        drained = Readiness(download=DRAINED, publish=DRAINED)
+        return found | {
+            n: drained if v.is_drained else v.readiness for n, v in self.vitals().items()
+        }
+
+    def service(self) -> ServiceState:
+        """Return whether clients can download and publish, as this node sees it."""
+        node, failures = self._health.node, self._health.verdict.failures
+        voters, broken = node.voters(), {f.member for f in failures if f.work in (WRITE, STORAGE)}
+        return service_state.decide(
+            self.readiness(),
+            has_quorum=node.status().quorum,
+            writers=sum(each.reachable and each.name not in broken for each in voters),
+            writers_min=len(voters) // 2 + 1 if self.replicates_objects() else 1,
+        )
 
     def _apply_allowance(self, finding: Finding) -> Finding:
         name = finding.members[0] if finding.members else ""
@@ -133,7 +165,7 @@ class Findings:
 
         `hide_names` is for a caller whose permissions cannot be confirmed.
         """
-        found = list(self._own())
+        found = [*check_service(self.service()), *self._own()]
         failed = {each.about for each in found if each.level == "bad"}
         found += (replace(each, is_local=False) for each in self._of_other_members(failed))
         if hide_names:
@@ -213,6 +245,7 @@ class Findings:
                 vitals=self.meter.read(),
                 drain_ages={n: self._clock.monotonic() - at for n, at in self._drained_at.items()},
                 problem_ages=dict(islice(self.history.ages().items(), SHARED_AGES_MAX)),
+                reported_outages=self.reported_outages,
             )
         )
 

@@ -21,6 +21,7 @@ from hexhub.findings.finding import Finding
 from hexhub.findings.results import Findings
 from hexhub.findings.schedule import Run, is_due
 from hexhub.health.member_health import MemberHealth
+from hexhub.health.service_state import Readiness
 from hexhub.runtime.task_runner import Task, describe
 
 INTERVAL_S = 20.0
@@ -40,6 +41,9 @@ class Inputs(Protocol):
 
     async def read(self, route: str, *, verify: bool) -> Any:
         """Return a route's JSON. Without `verify`, use the state that other tasks maintain."""
+
+    async def readiness(self) -> Readiness:
+        """Run the health checks that load balancers request."""
 
     def signal(self, source: Source) -> object:
         """Return a cheap value that changes when the route's response may have changed."""
@@ -87,10 +91,26 @@ class CheckRunner:
         self._is_requested = True
         await asyncio.wait([self._start(FOR_OPERATOR, self._run_for_operator)], timeout=wait_s)
 
-    async def announce_drain(self) -> None:
-        """Wait until the members know whether this node is drained, because it may stop next."""
+    async def measure_readiness(self) -> None:
+        """Renew this node's part of the service state. A failure or timeout leaves it unknown."""
+        readiness, meter = None, self._findings.meter
+        with suppress(OSError, HubError, ClusterError):
+            async with asyncio.timeout(TIMEOUTS_S[Cost.MEMORY]):
+                readiness = await self.inputs.readiness()
+        if readiness != meter.readiness:
+            meter.readiness = readiness
+            self.share_now()
+            self._wake.set()  # for the cause
+
+    def share_now(self) -> None:
+        """Send this node's findings without waiting for the next report."""
         self._share()
         self._health.changed.set()
+
+    async def announce_drain(self) -> None:
+        """Wait until the members know whether this node is drained, because it may stop next."""
+        await self.measure_readiness()
+        self.share_now()
         self._wake.set()
         with suppress(TimeoutError):
             async with asyncio.timeout(ANNOUNCE_S):
@@ -148,6 +168,8 @@ class CheckRunner:
             started_at, began, signal = self._clock.monotonic(), time.perf_counter(), None
             try:
                 signal = self.inputs.signal(source)
+                if source.route == HEALTH:
+                    await self.measure_readiness()
                 async with asyncio.timeout(TIMEOUTS_S[source.cost]):
                     value = await self.inputs.read(source.route, verify=verify)
                 found = {each: each.evaluate(value, self._clock.now()) for each in source.checks}
@@ -200,8 +222,7 @@ class CheckRunner:
         if has_health_changed:
             self._wake.set()
         if self._findings.note_drains():
-            self._share()
-            self._health.changed.set()
+            self.share_now()
         if self._is_serving and self._open_requests():
             self._start(FOR_MEMBERS, self._run_for_members)
 
@@ -215,8 +236,7 @@ class CheckRunner:
         while requests := self._open_requests():
             await self._run_all(for_operator=False)
             self._completed = requests
-            self._share()
-            self._health.changed.set()
+            self.share_now()
 
     def _share(self) -> None:
         if self._is_serving:

@@ -1,4 +1,4 @@
-"""The figures that each member shares for the cluster page."""
+"""The figures that each member shares for the cluster page and the service state."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import msgspec
 
 from cluster import Node
 from hexhub.clock import Clock
+from hexhub.health.service_state import Readiness
 
 RATE_PERIOD_S = 10.0
 
@@ -20,6 +21,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     disk_free: int
     requests_per_s: float | None
     is_drained: bool
+    readiness: Readiness | None = None
+    """Since 0.10.0."""
 
 
 class VitalsMeter:
@@ -29,6 +32,7 @@ class VitalsMeter:
         self._started_at = clock.now()
         self._sample: tuple[float, int] | None = None
         self._rate: float | None = None
+        self.readiness: Readiness | None = None
         self.count_requests: Callable[[], int] = int
         """Counts this node's requests, without health checks. The server sets it."""
 
@@ -43,4 +47,5 @@ class VitalsMeter:
             disk_free=self._node.status().disk_free,
             requests_per_s=self._rate,
             is_drained=self._node.drained,
+            readiness=self.readiness,
         )

@@ -89,6 +89,7 @@ class NodeCollector(Collector):
         """Yield the node's Raft, task, disk, storage, queue and connection metrics."""
         if self.hub is None:
             return
+        yield from _service(self.hub)
         yield from _raft(self.hub)
         yield from _membership(self.hub)
         yield _broken_members(self.hub)
@@ -137,6 +138,12 @@ class NodeCollector(Collector):
         family.add_metric(["objects"], hub.storage.behind)
         family.add_metric(["upstream"], hub.mirror.cache.under_way if hub.mirror else 0)
         yield family
+
+
+def _service(hub: Hub) -> Iterator[Metric]:
+    for action, (can, _) in hub.findings.service().answers().items():
+        meaning = f"1 if clients can {action}, as this node sees it; NaN if that is unknown."
+        yield _gauge(f"hexhub_can_{action}", meaning, float("nan") if can is None else can)
 
 
 def _membership(hub: Hub) -> Iterator[Metric]:

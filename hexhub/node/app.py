@@ -103,7 +103,7 @@ from hexhub.sites import (
 )
 from hexhub.sites.shared.configuration import hub_config
 from hexhub.storage import Storage
-from hexhub.storage.backends import backfill_target_of
+from hexhub.storage.backends import backfill_target_of, layers_of
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
@@ -411,6 +411,7 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
     hub.checks.inputs = CheckInputs(hub)
+    hub.findings.replicates_objects = lambda: layers_of(hub.storage).peers is not None
     stack.push_async_callback(hub.checks.close)
     tasks = [hub.search.docs.task()]
     if hub.backlogs.backfill is not None:

@@ -11,6 +11,7 @@ from cluster import Change
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound
 from hexhub.findings.catalog import CLUSTER, HEALTH, VENDOR_TESTS, Cost, Source
+from hexhub.health.service_state import Readiness
 from hexhub.hub import Hub
 from hexhub.schema import AuditRecord, User
 from hexhub.sites import operator
@@ -43,6 +44,9 @@ class CheckInputs:
     @property
     def is_active(self) -> bool:
         return self._hub.state.is_active
+
+    async def readiness(self) -> Readiness:
+        return await health_checks.readiness(self._hub)
 
     def signal(self, source: Source) -> object:
         hub, reloads = self._hub, self._hub.config_file.reloads

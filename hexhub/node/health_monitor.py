@@ -11,6 +11,7 @@ from typing import Any
 import structlog
 
 from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE, CredentialRejected
+from hexhub.health.service_state import Readiness
 from hexhub.hub import Hub
 from hexhub.node import health_probes
 from hexhub.node.catching_up import CatchUp
@@ -83,6 +84,9 @@ class HealthMonitor:
         for work in (health.verdict.probes | doubted) & probes.keys():
             self._start(work, partial(self._probe, work, probes[work]))
         self._log_changes()
+        # The check can request the bucket, so a ready node leaves it to the slower findings task.
+        if self._hub.findings.meter.readiness != Readiness() or node.cut_off:
+            self._start("readiness", self._hub.checks.measure_readiness)
         if node.leading and (candidates := health.substitutes(*ESSENTIAL)):
             self._start("leadership", partial(node.yield_leadership, candidates))
 

@@ -11,6 +11,7 @@ from aiohttp.web import BaseRequest, Response
 
 from hexhub.clock import utc_now
 from hexhub.derived.node_state import FORMING
+from hexhub.health import service_state
 from hexhub.http import client_workarounds, responses, routes
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.sites.shared.membership import cluster_members
@@ -45,6 +46,9 @@ class NotReadyHandler:
             value = cluster_members.state(self._node, FORMING, 1, insider=self._insider)
             # Callers that wait for a quorum send a command next, which this server cannot run.
             value["quorum"] = False
+            own = service_state.Readiness(download=FORMING.summary, publish=FORMING.summary)
+            members = {self._node.settings.name: own}
+            value |= service_state.decide(members, has_quorum=False).as_json()
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if self._insider and path == "/cluster/join":

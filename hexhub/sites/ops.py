@@ -79,6 +79,7 @@ async def cluster_status(call: Call) -> StreamResponse:
     insider = await _is_administrator(call)
     hub = call.hub
     value = cluster_members.state(hub.node, hub.state.current, hub.storage.behind, insider=insider)
+    value |= hub.findings.service().as_json()
     return _json(value, 200 if value["quorum"] and hub.state.is_active else 503)
 
 

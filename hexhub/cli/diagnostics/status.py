@@ -17,13 +17,14 @@ from hexhub.findings import backups, conditions
 from hexhub.findings.cluster import describe_cluster
 from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
+from hexhub.health.service_state import ServiceState
 
 
 @click.command(cls=Command, target=HUB_WIDE)
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
-    """Summarize the cluster, problems, mirror and backups.
+    """Show whether clients can download and publish, and summarize the hub.
 
     Shows the stored results of the checks; `hexhub doctor` runs them again. Exit code 1: the hub
     has a problem.
@@ -34,9 +35,12 @@ def status(options: Options, as_json: bool) -> None:
     ]
     found = [each for each in conditions.group(findings) if each.impact != "note"]
     backup = (each.message for each in reversed(findings) if each.about == backups.ABOUT)
+    state = read_state(options)
+    service = ServiceState.from_status(state)
     summary = {
+        "service": service.describe(),
         "status": conditions.summarize(found),
-        "cluster": describe_cluster(read_state(options)),
+        "cluster": describe_cluster(state),
         "mirror": _describe_mirror(options, found),
         "backup": next(backup, "none is known on this node"),
     }
@@ -49,8 +53,8 @@ def status(options: Options, as_json: bool) -> None:
         {name: getattr(each, name) for name in ("id", "impact", "title", "effect", "members")}
         for each in found
     ]
-    show({**summary, "conditions": rows}, as_json, "\n".join(lines))
-    if any(each.impact == "problem" for each in found):
+    show({**summary, **service.as_json(), "conditions": rows}, as_json, "\n".join(lines))
+    if service.failing() or any(each.impact == "problem" for each in found):
         raise click.exceptions.Exit(ExitCode.FAILURE)
 
 

@@ -14,6 +14,7 @@ from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.cluster_state import read_any_state, read_state
+from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -225,14 +226,24 @@ def _reopens(options: Options, is_pending: Callable[[dict[str, Any]], object]) -
 
 
 @cluster.command("drain")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 @as_json
 @click.pass_obj
-def drain(options: Options, as_json: bool) -> None:
+def drain(options: Options, yes: bool, as_json: bool) -> None:
     """Take this node out of the load balancer for maintenance.
 
     The node fails /health/read and /health/ready and hands over leadership, but keeps serving and
-    voting. It stays drained after a restart, until `hexhub cluster undrain`.
+    voting. It stays drained after a restart, until `hexhub cluster undrain`. Draining the last
+    voter in service prompts on a terminal, and prints a warning otherwise.
     """
+    # Without --node, the hub refuses the request below, whichever member this one reaches.
+    if not yes and deleting.at_terminal() and (options.node or not options.is_remote):
+        state = read_state(options)
+        if state.get("voters_in_service") == [state["node"]]:
+            question = (
+                f"{state['node']} is the last voter in service, so clients will fail. Drain it?"
+            )
+            deleting.confirm(question, abort=True)
     value = options.request("POST", "/cluster/drain", timeout_s=REOPEN_S)
     text = f"{value['node']} is drained"
     if value["leader"] == value["node"]:

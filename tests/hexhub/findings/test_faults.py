@@ -12,6 +12,7 @@ from hexhub.cli.diagnostics import node_findings
 from hexhub.domain.accounts import suspension
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.findings.finding import Finding
+from hexhub.health.service_state import ServiceState
 from hexhub.node import hub_config_watcher
 from hexhub.node.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import Task
@@ -102,6 +103,17 @@ async def unmounted_storage(site):
     (site.folder / "away").rename(site.folder / "volume")
 
 
+@fault("disk", "bad", "has space for only 38 MB")
+async def filling_disk(site):
+    def measure(path, original=shutil.disk_usage):
+        return original(path)._replace(free=100 << 20) if path == directory else original(path)
+
+    directory = site.hub.node.settings.directory
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(shutil, "disk_usage", measure)
+        yield
+
+
 @fault("storage", "note", "caching is paused", "degraded")
 async def nearly_full_volume(site):
     with pytest.MonkeyPatch.context() as patch:
@@ -133,6 +145,7 @@ async def unreadable_object(site):
 
 @fault("membership", "note", "drained", "maintenance")
 async def drained_node(site):
+    site.hub.findings.service = lambda: ServiceState(can_download=True, can_publish=True)  # peers
     await site.hub.node.drain()
     yield
     await site.run("cluster undrain")

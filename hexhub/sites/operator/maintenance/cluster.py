@@ -57,7 +57,8 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}, started_stale: bool,
     inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str},
     problems: [{member: str, work: str, problem: str, isolated: bool, avoided: bool, fix: str}],
-    unchecked_members: [str], tolerated_failures: int}""",
+    unchecked_members: [str], tolerated_failures: int, can_download: bool|null,
+    download_reason: str, can_publish: bool|null, publish_reason: str, voters_in_service: [str]}""",
         {"setting_differences": [DIFFERENCE]},
     ),
 )
@@ -79,6 +80,8 @@ async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]
     value = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
     )
+    value |= hub.findings.service().as_json()
+    value["voters_in_service"] = cluster_members.list_voters_in_service(hub)
     members = hub.node.status().members
     with hub.store.view() as view:
         value["migration"] = cluster_version.describe_migration(view.schema_number, members)
@@ -156,7 +159,7 @@ async def init(call: Call) -> object:
 @Spec(
     scope=Scope.NODE,
     idempotent=True,
-    returns="{node: str, drained: bool, leader: str|null}",
+    returns="{node: str, drained: bool, leader: str|null, warnings~: [str]}",
     audit=True,
 )
 async def drain(call: Call) -> object:

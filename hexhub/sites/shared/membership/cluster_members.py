@@ -12,6 +12,7 @@ from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.health import membership
+from hexhub.health.reports import ESSENTIAL
 from hexhub.hub import Hub
 from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_join_audit
@@ -80,6 +81,14 @@ def out_of_service(hub: Hub) -> str | None:
     if hub.stopping.is_set():
         return "stopping"
     return "drained" if hub.node.drained or hub.leaving.locked() else None
+
+
+def list_voters_in_service(hub: Hub) -> list[str]:
+    """Return the reachable voters that are not known to fail downloads."""
+    serving = {
+        name for name, each in hub.findings.readiness().items() if not (each and each.download)
+    }
+    return sorted(each.name for each in hub.node.voters() if each.name in serving)
 
 
 def is_stale_replica(hub: Hub) -> bool:
@@ -191,7 +200,13 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
     structlog.get_logger().info("node drained" if drained else "node undrained")
     await hub.checks.announce_drain()
-    return {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
+    value = {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
+    if drained and not hub.node.replica and not list_voters_in_service(hub):
+        warning = (
+            "no voter is in service, so clients can fail until you run `hexhub cluster undrain`"
+        )
+        return {**value, "warnings": [warning]}
+    return {**value}
 
 
 async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
@@ -202,5 +217,11 @@ async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
         raise StateConflict(f"{to} is a read replica and cannot lead: promote it first")
     if any(member.name == to and not member.reachable for member in hub.node.voters()):
         raise Unavailable(f"{to} is unreachable and cannot lead: start it, or name another voter")
+    # Such a member would win the election, and hand the leadership over again.
+    vitals = hub.findings.vitals()
+    if to in vitals and vitals[to].is_drained and list_voters_in_service(hub):
+        raise StateConflict(f"{to} is drained and cannot lead: undrain it, or name another voter")
+    if to in hub.health.verdict.avoided(*ESSENTIAL):
+        raise StateConflict(f"{to} fails a check and cannot lead: see `hexhub status`")
     await hub.node.transfer(to)
     return {"leader": hub.node.status().leader}

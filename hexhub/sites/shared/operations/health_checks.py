@@ -7,6 +7,7 @@ import re
 from hexhub.backup.ownership import DESTINATION, is_suspended
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest
+from hexhub.health.service_state import Readiness
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared.membership import cluster_members, storage_sharing
@@ -15,6 +16,7 @@ from hexhub.storage.backends import layers_of
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 
 NOT_REACHED = "not reachable by other voters"
+PERMISSIONS_EXPIRED = "no quorum, so only downloads without a key work"
 DISK_FULL_FIX = "free up space: see docs/operations/storage.md#disk-full"
 
 Result = tuple[dict[str, object], int]
@@ -31,25 +33,40 @@ async def read(call: Call) -> Result:
 
     With `max_stale`, the node's data must be at most that many seconds old.
     """
-    reason = cluster_members.out_of_service(call.hub) or storage_sharing.mismatch(call.hub)
-    if call.hub.node.integrity.damage or not call.hub.node.replica:  # a replica has `max_stale`
-        reason = reason or _table_problem(call.hub)
-    if (max_stale := call.query.get("max_stale")) is not None:
-        if not re.fullmatch(r"[0-9]{1,9}", max_stale):
-            raise BadRequest("max_stale must be a whole number of seconds")
-        if not call.hub.node.in_sync_within(int(max_stale)):
-            reason = reason or "stale"
-    elif cluster_members.is_stale_replica(call.hub):
-        reason = reason or "stale"
-    if not call.hub.node.replica:  # no voter can take over the reads of a replica pool
-        reason = reason or call.hub.health.verdict.unready_reason(call.hub.health.name)
-    disk = storage_sharing.replicated_disk(call.hub)
-    # Kubernetes continues a rollout when this check passes.
-    if not reason and disk is not None and await disk.reachability.delays_reads():
-        reason = NOT_REACHED
+    max_stale = call.query.get("max_stale")
+    if max_stale is not None and not re.fullmatch(r"[0-9]{1,9}", max_stale):
+        raise BadRequest("max_stale must be a whole number of seconds")
+    reason = await _no_reads_reason(call.hub, None if max_stale is None else int(max_stale))
     with call.hub.store.view() as view:
         applied = view.applied
     return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
+
+
+async def _no_reads_reason(hub: Hub, max_stale: int | None = None) -> str | None:
+    reason = cluster_members.out_of_service(hub) or storage_sharing.mismatch(hub)
+    if hub.node.integrity.damage or not hub.node.replica:  # a replica has `max_stale`
+        reason = reason or _table_problem(hub)
+    if max_stale is not None:
+        if not hub.node.in_sync_within(max_stale):
+            reason = reason or "stale"
+    elif cluster_members.is_stale_replica(hub):
+        reason = reason or "stale"
+    if not hub.node.replica:  # no voter can take over the reads of a replica pool
+        reason = reason or hub.health.verdict.unready_reason(hub.health.name)
+    disk = storage_sharing.replicated_disk(hub)
+    # Kubernetes continues a rollout when this check passes.
+    if not reason and disk is not None and await disk.reachability.delays_reads():
+        reason = NOT_REACHED
+    return reason
+
+
+async def readiness(hub: Hub) -> Readiness:
+    """Return the results of the read and readiness checks."""
+    download = await _no_reads_reason(hub)
+    # The read check passes for the public packages, but every private download fails.
+    if not download and hub.node.cut_off and not hub.node.allows_stale_reads():
+        download = PERMISSIONS_EXPIRED
+    return Readiness(download=download or "", publish=await _not_ready_reason(hub) or "")
 
 
 async def ready(call: Call) -> Result:

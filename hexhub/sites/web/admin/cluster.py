@@ -6,6 +6,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.findings import conditions
 from hexhub.findings.cluster import describe_cluster
+from hexhub.findings.service import OUTAGE
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -13,6 +14,16 @@ from hexhub.sites.shared.membership import cluster_members, member_problems
 from hexhub.sites.web.admin import pipeline
 
 routes = Routes(pipeline.administration)
+
+
+def summarize_service(hub: Hub) -> tuple[str, str]:
+    """Return whether clients can download and publish, and the CSS class of that banner."""
+    state = hub.findings.service()
+    is_known = state.can_download and state.can_publish
+    return (
+        state.describe(),
+        f"banner {'bad' if state.failing() else 'good' if is_known else 'warn'}",
+    )
 
 
 def summarize(hub: Hub) -> str:
@@ -31,13 +42,18 @@ async def show(call: Call) -> StreamResponse:
     return pipeline.page(
         "cluster.html",
         cluster=hub.node.status(),
+        service=summarize_service(hub),
         summary=summarize(hub),
         tolerated=member_problems.count_tolerated_failures(hub),
         vitals=hub.findings.vitals(),
         contacts=hub.health.contacts,
         backlogs=backlogs,
         failing={each.member for each in hub.health.verdict.failures if each.is_isolated},
-        conditions=[each for each in found if each.members and each.impact != "note"],
+        conditions=[
+            each
+            for each in found
+            if (each.members or each.cause == OUTAGE) and each.impact != "note"
+        ],
         differences=hub.settings.differences(),
         started_stale=hub.state.started_stale,
     )

@@ -126,6 +126,7 @@ def format_live_metrics(hub: Hub, sums: usage.Sums, metrics: Metrics) -> dict[st
     """Format this node's current figures, and its counts since startup."""
     status = hub.node.status()
     found: dict[str, Value] = {
+        "service": cluster.summarize_service(hub),
         "requests": short(metrics.count_requests()),
         "errors": short(metrics.count_requests(500)),
         "cluster": cluster.summarize(hub),

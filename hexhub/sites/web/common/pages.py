@@ -23,7 +23,7 @@ from hexhub.domain.catalog import owners
 from hexhub.domain.operations import notices
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.text.control_characters import for_markup
-from hexhub.http import disk_failures, responses, stale_permissions
+from hexhub.http import disk_failures, responses, stale_permissions, stale_routes
 from hexhub.http.call import Call
 from hexhub.http.link_previews import is_preview_bot
 from hexhub.http.routes import Access, Handler
@@ -317,6 +317,10 @@ async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) 
         return await handler(call)
     except (HubError, ClusterError) as problem:
         status, message = responses.status_of(problem)
+        if isinstance(problem, ClusterError) and call.route.pattern in stale_routes.NODE_STATE:
+            # The session cannot be verified, so this has only what `/api/cluster/status` shows anyone.
+            advice = "For the details, run “hexhub status” on a node."
+            message = f"{call.hub.findings.service().describe()} {advice}"
         return error(status, message)
     except Exception as fault:
         status, message = responses.status_of(disk_failures.translate(call.request.method, fault))

@@ -1,0 +1,20 @@
+"""Reports that clients cannot download or publish, whatever the cause."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hexhub.findings.finding import Finding
+from hexhub.health.service_state import DRAINED, ServiceState
+
+OUTAGE = "outage"
+
+
+def check_service(state: ServiceState) -> Iterator[Finding]:
+    """Yield a problem if either answer is no."""
+    if failing := state.failing():
+        fix = "run `hexhub status` on a node, and fix the causes that it lists"
+        if DRAINED in state.download_reason + state.publish_reason:
+            fix = "run `hexhub cluster undrain` on a drained voter"
+        cause = f"{OUTAGE}:{' or '.join(failing)}"
+        yield Finding("service", "bad", state.describe(), fix, cause=cause, is_summary=True)
