@@ -78,7 +78,7 @@ class NodeSettings:
 
 @contextmanager
 def using_disk_reserve() -> Iterator[None]:
-    """Let the current task write below `disk_reserve`, for small writes that free disk space."""
+    """Let the current task write below `disk_reserve`, for small writes that deal with a full disk."""
     # Holds the task, because tasks that are created meanwhile inherit the context.
     token = _reserve_user.set(asyncio.current_task())
     try:

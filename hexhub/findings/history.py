@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -20,6 +21,8 @@ class _Period:
     condition: Condition
     since: float
     has_warned: bool = False
+    explained_at: float = -math.inf
+    """When it was last a consequence. It can outlast its cause by one retry of a task."""
 
 
 class History:
@@ -41,6 +44,8 @@ class History:
             period = self._periods.pop(key)
             fields = {"condition": key[0], "title": period.condition.title}
             log.info(f"{NOUNS[key[1]]} ended", **fields, duration_s=round(now - period.since))
+        for key in self._periods.keys() - {(each.id, each.impact) for each in conditions}:
+            self._periods[key].explained_at = now
         for each in conditions:
             if (noun := NOUNS.get(each.impact)) is None:
                 continue
@@ -61,8 +66,9 @@ class History:
         return [each for each in self._roots if each.impact == "problem"]
 
     def ages(self) -> dict[str, float]:
-        """Return the seconds that each current problem has lasted."""
-        return {c.id: self._now() - self._periods[c.id, "problem"].since for c in self.problems()}
+        """Return the seconds that each current problem has lasted with an entry of its own."""
+        periods = {c.id: self._periods[c.id, "problem"] for c in self.problems()}
+        return {name: self._now() - max(p.since, p.explained_at) for name, p in periods.items()}
 
     def has_cleared(self, problem: str, members: Sequence[str], for_s: float) -> bool:
         """Whether a problem has been absent this long, and its members' results are known."""

@@ -26,6 +26,7 @@ UNREADY = {
 TASK_CAUSES = {
     "backup": "backups",
     "email": "mail",
+    "outage_alerts": "mail",
     "backup_ownership": "backups",
     "hub_config_file": "configuration",
     "storage_repair": "objects",

@@ -20,7 +20,7 @@ from urllib.parse import urlencode, urlsplit
 
 import structlog
 
-from cluster import Change
+from cluster import Change, using_disk_reserve
 from hexhub.domain.core import mail_queue
 from hexhub.formats.configuration import mail_server
 from hexhub.health.member_health import Watch, unwatched
@@ -120,8 +120,20 @@ class Sender:
                 keys = mail_queue.due(view, self._now(), BATCH_MAX)
             if not keys or not is_assigned():
                 return sent
-            self._store.require_writable()
-            sent += await self._send_all(keys)
+            with using_disk_reserve():  # the queue may hold the email about a full disk
+                self._store.require_writable()
+                sent += await self._send_all(keys)
+
+    async def send_now(self, mails: list[Mail]) -> dict[str, mail_queue.Failure | None]:
+        """Send messages without the queue, and so without a write. Return each recipient's result."""
+        if not mails:
+            return {}
+        connection = self._create_connection()
+        try:
+            broken = await self._open(connection)
+            return {mail.to: broken or await self._send(connection, mail) for mail in mails}
+        finally:
+            await connection.close()
 
     async def probe(self) -> str:
         """Connect and authenticate without sending a message. Return the problem, if any.
@@ -144,16 +156,20 @@ class Sender:
         name = None if host == "localhost" else mail_server.email_domain(host)
         return Connection(self._server, name)
 
+    async def _open(self, connection: Connection) -> mail_queue.Failure | None:
+        with self.watch() as suspect:
+            if broken := await connection.open():
+                suspect()
+            else:
+                self.on_login()
+        return broken
+
     async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:
         """Send a batch over one connection. A failure to connect fails every message."""
         connection = self._create_connection()
         sent = 0
         try:
-            with self.watch() as suspect:
-                if broken := await connection.open():
-                    suspect()
-                else:
-                    self.on_login()
+            broken = await self._open(connection)
             for key in keys:
                 mail = await self._store.transact(mail_queue.claim, key, self._now())
                 if mail is None:

@@ -22,6 +22,7 @@ from hexhub.node import (
     storage_tasks,
 )
 from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.outage_alerts import OutageAlerts
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.runtime import allocator
 from hexhub.runtime.task_runner import Task
@@ -118,6 +119,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.sources.task()
     yield hub.checks.task()
     yield problem_alerts.task(hub)
+    yield OutageAlerts(hub).task()
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

@@ -23,13 +23,22 @@ def email_task(hub: Hub) -> Task:
     """Send email from a voter that has a mail server. A stale hub only queues it."""
 
     def is_assigned() -> bool:
-        return _may_notify(hub) and _is_assigned(
-            hub, EMAIL, lambda values: bool(values["SMTP_URL"].text)
-        )
+        return _may_notify(hub) and _is_assigned(hub, EMAIL, _has_mail_server)
 
     return replace(
         hub.sender.task(), step=partial(hub.sender.send_due, is_assigned), is_assigned=is_assigned
     )
+
+
+def may_send_outage_email(hub: Hub) -> bool:
+    """Like the queue's sender. Without a quorum, no member is assigned, so each sends its own."""
+    if not (hub.state.allows(hub.sender.task()) and _may_notify(hub)):
+        return False
+    return not hub.node.status().quorum or _is_assigned(hub, EMAIL, _has_mail_server)
+
+
+def _has_mail_server(values: Values) -> bool:
+    return bool(values["SMTP_URL"].text)
 
 
 def assign_webhooks(hub: Hub, task: Task) -> Task:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from cluster import using_disk_reserve
 from hexhub.domain.core import cluster_version
 from hexhub.domain.operations import problem_alerts
 from hexhub.hub import Hub
@@ -27,13 +28,16 @@ async def _report(hub: Hub) -> None:
             return
         alerts = problem_alerts.current(view, hub.now())
     for each in hub.findings.lasting_problems(ALERT_AFTER_S):
-        if each.id not in alerts:
-            first = each.findings[0]
-            problem = problem_alerts.Problem(
-                condition=each.id, title=each.title, effect=each.effect, members=each.members
-            )
+        first = each.findings[0]
+        problem = problem_alerts.Problem(
+            condition=each.id, title=each.title, effect=each.effect, members=each.members
+        )
+        if not problem_alerts.is_reported(alerts.get(each.id), problem, first.message):
             details = {"reason": first.message, "fix": first.fix, "manual": each.manual_path}
-            await store.transact_in_thread(problem_alerts.open_alert, problem, details, hub.now())
+            with using_disk_reserve():  # the problem may be a full disk
+                await store.transact_in_thread(
+                    problem_alerts.open_alert, problem, details, hub.now()
+                )
 
     def find_cleared() -> list[str]:
         return [
@@ -46,4 +50,5 @@ async def _report(hub: Hub) -> None:
         # A restarted node has forgotten the failures that only a request or a probe reveals.
         await hub.checks.renew(RENEWAL_S)
         for name in () if hub.checks.is_renewing else find_cleared():
-            await store.transact_in_thread(problem_alerts.close_alert, name, hub.now())
+            with using_disk_reserve():
+                await store.transact_in_thread(problem_alerts.close_alert, name, hub.now())

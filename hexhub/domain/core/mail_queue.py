@@ -112,14 +112,17 @@ def queue_for_users(
     addresses: dict[str, tuple[str, tuple[str, ...]]] = {}
     for username in usernames:
         for user in _recipients(tx, username):
-            if user.primary is None or user.disabled:
-                continue
-            if template in OPTIONAL and template in user.muted:
-                continue
-            held = (scope for scope in {*scopes, username} if _has_access(tx, user, scope))
-            addresses[user.primary.address] = user.username, tuple(sorted(held))
+            if address := address_for(user, template):
+                held = (scope for scope in {*scopes, username} if _has_access(tx, user, scope))
+                addresses[address] = user.username, tuple(sorted(held))
     for address, (username, requires) in addresses.items():
         queue(tx, address, template, values, now, username=username, requires=requires)
+
+
+def address_for(user: User, template: str) -> str | None:
+    """Return the user's email address, unless the user is disabled or has unsubscribed."""
+    is_muted = template in OPTIONAL and template in user.muted
+    return None if user.primary is None or user.disabled or is_muted else user.primary.address
 
 
 def queue_for_owner(

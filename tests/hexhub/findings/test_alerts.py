@@ -8,7 +8,9 @@ from aiohttp.web import Response
 
 from hexhub.errors import NotFound
 from hexhub.findings import conditions
+from hexhub.findings.finding import Finding
 from hexhub.formats.crypto.checksum import sha256
+from hexhub.health.service_state import ServiceState
 from hexhub.mail.text import render_email
 from hexhub.node import problem_alerts
 from hexhub.node.health_monitor import HealthMonitor
@@ -66,7 +68,31 @@ async def test_a_lasting_problem_is_reported_once_a_day(hub):
     assert events == ["problem.detected", "problem.resolved", "problem.detected"]
 
 
-async def test_a_drain_is_maintenance_within_its_allowance(hub):
+async def test_a_resolved_problem_silences_only_the_same_fault(hub):
+    await hub.user("root", admin=True)
+    for error, count in (("3 failed", 2), ("14 failed", 2), ("read-only", 4), ("5 failed", 4)):
+        for fails, minutes in ((1, 16), (0, 3)):
+            status = TaskStatus("a", failures=1, consecutive_failures=fails, last_error=error)
+            hub.hub.tasks.statuses["a"] = status
+            await after(minutes, hub)
+        assert len(subjects(hub.hub)) == count
+
+
+async def test_a_consequence_that_outlasts_its_cause_starts_a_new_wait(hub):
+    history, task = hub.hub.findings.history, Finding("task a", "bad", "failed")
+    hub.clock.stop()
+    for found in ([task], [task, Finding("node", "bad", "full", cause="disk_full")]):
+        for seconds in (0, 1000):
+            hub.clock.advance(seconds)
+            history.update(conditions.group(found))
+    hub.clock.advance(7)
+    history.update(conditions.group([task]))
+    assert history.ages() == {"task a": pytest.approx(7)}
+
+
+async def test_a_drain_is_maintenance_within_its_allowance(hub, monkeypatch):
+    others_serve = ServiceState(can_download=True, can_publish=True)
+    monkeypatch.setattr(hub.hub.findings, "service", lambda: others_serve)
     await hub.user("root", admin=True)
     await hub.hub.node.drain()
     for minutes, impact in ((119, "maintenance"), (2, "degraded")):

@@ -27,13 +27,16 @@ class World:
     async def start(self, name, **settings):
         """Start or restart the hub with this name."""
         if name in self._running:
-            await self._running.pop(name)[1].aclose()
+            await self.stop(name)
         stack = await self._stack.enter_async_context(AsyncExitStack())
         settings = self.upstream.settings(self.folder) | {"face": "cold"} | settings
         node = await stack.enter_async_context(operated(self.folder / name, **settings))
         node.hub.clock.ahead = self.upstream.ahead
         self._running[name] = node, stack
         return node
+
+    async def stop(self, name):
+        await self._running.pop(name)[1].aclose()
 
     async def start_branch(self, central, name="branch"):
         """Start a hub whose upstream is another hub, with the settings from the manual."""
