@@ -1,4 +1,4 @@
-"""The generated nginx configuration in front of all machines, and the check that it reaches one hub."""
+"""A generated load balancer in front of all machines, and the check that it reaches one hub."""
 
 import gzip
 import re
@@ -13,11 +13,11 @@ UNAVAILABLE = (502, 503, 504)
 
 
 class Front(balancers.Balancer):
-    name = "nginx"
     publish = RunningNode.publish
 
-    def __init__(self, port, node_count):
+    def __init__(self, name, port, node_count):
         super().__init__(port)
+        self.name = name
         self._rounds = 2 * node_count  # other requests also advance nginx's rotation
 
     def check(self, key, public_key, releases):
@@ -46,9 +46,9 @@ class Front(balancers.Balancer):
 
 
 @contextmanager
-def running(node, ports, folder):
-    """Run nginx for these HTTP ports, with the configuration that `node` generates."""
+def running(program, node, ports, folder):
+    """Run a load balancer for these HTTP ports, with the configuration that `node` generates."""
     addresses = [word for port in ports for word in ("--node", f"127.0.0.1:{port}")]
-    generated = node.command("gen-config", "nginx", *addresses)
-    with balancers.running("nginx", generated, folder) as balancer:
-        yield Front(balancer.port, len(ports))
+    generated = node.command("gen-config", program, *addresses)
+    with balancers.running(program, generated, folder) as balancer:
+        yield Front(program, balancer.port, len(ports))

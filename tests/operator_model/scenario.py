@@ -14,6 +14,7 @@ from tests.operator_model import (
     drill_steps,
     membership_steps,
     mirror_steps,
+    outage_steps,
     recovery_steps,
     replacement_steps,
 )
@@ -47,6 +48,9 @@ WEIGHTS = {
     disk_steps.corrupt_object: 3,
     disk_steps.fill_backup_volume: 2,
     mirror_steps.operate_mirror: 2,
+    outage_steps.drain_everything: 1,
+    outage_steps.fill_data_disks: 1,
+    outage_steps.lose_quorum: 1,
     replacement_steps.replace_dead: 3,
     replacement_steps.replace_dead_by_command: 3,
     recovery_steps.restore_intact: 3,
@@ -66,12 +70,13 @@ DRILLS = {
 """These use production's backup directory from another machine."""
 
 
-def run(seed, folder, opening=(), backup_type="archive"):
+def run(seed, folder, opening=(), backup_type="archive", length=STEPS):
     """Run a seed, and return the names of its steps. The seed determines the steps, not the timing.
 
     The steps in `opening` run first, on three voters.
     """
     require("nginx")
+    require("haproxy")
     random, steps = Random(seed), []
     topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     weights = WEIGHTS | DRILLS if topology.shares_backups else WEIGHTS
@@ -87,7 +92,7 @@ def run(seed, folder, opening=(), backup_type="archive"):
             steps.append(step.__name__)
             assert step(site, random) is not False, "the step does not apply"
             site.check()
-        while len(steps) < STEPS:
+        while len(steps) < length:
             (step,) = random.choices(list(weights), list(weights.values()))
             steps.append(step.__name__)
             if step(site, random) is False:

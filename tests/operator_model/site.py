@@ -131,7 +131,7 @@ class Site:
         self.publisher = Publisher(self)
 
     def open(self):
-        """Start a single node that has some history, and nginx for the addresses of all names."""
+        """Start a single node that has some history, and load balancers for the addresses of all names."""
         first = self.start_machine()
         self.voters.append(first)
         first.create_user(USER)
@@ -143,8 +143,12 @@ class Site:
         self.history.owners.add(first.cluster_id())
         until(self.history.newest, "the first scheduled backup", PATIENCE_S)
         self.history.check()
-        self.front = self._stack.enter_context(
-            front.running(first, self._http_ports.values(), self.folder / "nginx")
+        # nginx falls back to nodes that fail their checks, so it would hide a drained cluster.
+        self.front, self._strict_front = (
+            self._stack.enter_context(
+                front.running(program, first, self._http_ports.values(), self.folder / program)
+            )
+            for program in ("nginx", "haproxy")
         )
         self.publisher.start()
 
@@ -247,6 +251,7 @@ class Site:
             list(pool.map(lambda each: self._check_download(*each), downloads))
         releases = self.publish_everywhere()
         self.check_front(releases)
+        self.check_answers(download=True, publish=True)
         if everywhere:
             for name, digest in releases.items():
                 assert checksum(self.front.read(tarball_path(name), self.key)) == digest
@@ -266,6 +271,22 @@ class Site:
         for node in self.live():
             self._check_download(node, name, releases[name])
         return releases
+
+    def check_answers(self, *, download, publish):
+        """Assert that a client observes this through HAProxy, and that every member reports it."""
+        seen = {}
+
+        def agree():
+            status = self._strict_front.request("GET", tarball_path("pkg0"), key=self.key).status
+            seen["client"] = status == 200, bool(self.publisher.publish(self._strict_front))
+            for node in self.live():
+                state = node.state()
+                seen[node.name] = state.get("can_download"), state.get("can_publish")
+                if node in self.replicas and self.replicas[1:] and None in seen[node.name]:
+                    del seen[node.name]  # it depends on a replica, which this one cannot reach
+            return set(seen.values()) == {(download, publish)}
+
+        until(agree, lambda: f"download is {download} and publish is {publish}: {seen}", PATIENCE_S)
 
     def check_front(self, releases):
         """Assert that clients reach only this hub. Every member must have applied `releases`."""

@@ -1,6 +1,7 @@
-"""Runs inside a node: slows the transfer of objects, so that commands overtake replication."""
+"""Runs inside a node: slows transfers so that commands overtake them, and simulates a full disk."""
 
 import asyncio
+import os
 from datetime import timedelta
 
 from cluster.transport.streams import FrameWriter
@@ -13,9 +14,19 @@ FRAME_S_MAX = 3.0
 """Below the timeout for one frame, so that transfers are slow but do not fail."""
 MARK = b"contents.tar.gz"
 """An entry of every tarball. It identifies the frames that carry objects."""
+FULL_DISK = "full-disk"
+"""While DATA_DIR has this file, its volume has 40 MiB free. Other steps move that directory."""
+
+
+def _report_full_disk(path, statvfs=os.statvfs):
+    found, data = statvfs(path), os.environ.get("DATA_DIR")
+    if data and str(path).startswith(data) and os.path.exists(os.path.join(data, FULL_DISK)):
+        return os.statvfs_result((*found[:4], (40 << 20) // found.f_frsize, *found[5:]))
+    return found
 
 
 def install():
+    os.statvfs = _report_full_disk
     write = FrameWriter.write
 
     async def slow_write(self, content):

@@ -14,6 +14,7 @@ from tests.operator_model.disk_steps import (
 )
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
 from tests.operator_model.mirror_steps import operate_mirror
+from tests.operator_model.outage_steps import drain_everything, fill_data_disks, lose_quorum
 from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
 from tests.operator_model.replacement_steps import replace_dead, replace_dead_by_command
 from tests.programs import skip_or_fail
@@ -31,6 +32,11 @@ OPENINGS = {
 @pytest.mark.parametrize("seed", OPENINGS)
 def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
     assert len(scenario.run(seed, tmp_path, OPENINGS[seed])) == scenario.STEPS
+
+
+def test_the_reported_answers_equal_what_a_client_observes(tmp_path):
+    opening = (drain_everything, fill_data_disks, lose_quorum)
+    assert len(scenario.run(6, tmp_path, opening, length=3)) == 3
 
 
 @pytest.mark.parametrize(
