@@ -12,7 +12,7 @@ from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.health import membership
-from hexhub.health.reports import ESSENTIAL
+from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
 from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_join_audit
@@ -221,7 +221,7 @@ async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
     vitals = hub.findings.vitals()
     if to in vitals and vitals[to].is_drained and list_voters_in_service(hub):
         raise StateConflict(f"{to} is drained and cannot lead: undrain it, or name another voter")
-    if to in hub.health.verdict.avoided(*ESSENTIAL):
+    if to in hub.health.verdict.avoided(WRITE, STORAGE):
         raise StateConflict(f"{to} fails a check and cannot lead: see `hexhub status`")
     await hub.node.transfer(to)
     return {"leader": hub.node.status().leader}
