@@ -141,7 +141,9 @@ def test_three_nodes_join_and_leave_a_cluster(checkout: Checkout) -> None:
     until(lambda: members(checkout) == dict.fromkeys(NAMES, 3), "all know all")
     shown = checkout.run("status")
     assert shown.returncode == 0
-    assert sorted(line.split()[2] for line in shown.stdout.splitlines()) == [
+    first, *rows = shown.stdout.splitlines()
+    assert first == "Clients can download and publish."
+    assert sorted(line.split()[2] for line in rows) == [
         "follower",
         "follower",
         "leader",

@@ -13,6 +13,7 @@ from tests.operator_model.disk_steps import (
     kill_during_backup,
 )
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
+from tests.operator_model.membership_steps import join_replica
 from tests.operator_model.mirror_steps import operate_mirror
 from tests.operator_model.outage_steps import drain_everything, fill_data_disks, lose_quorum
 from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
@@ -34,9 +35,10 @@ def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
     assert len(scenario.run(seed, tmp_path, OPENINGS[seed])) == scenario.STEPS
 
 
-def test_the_reported_answers_equal_what_a_client_observes(tmp_path):
-    opening = (drain_everything, fill_data_disks, lose_quorum)
-    assert len(scenario.run(6, tmp_path, opening, length=3)) == 3
+@pytest.mark.parametrize("preparation", [(), (join_replica,)], ids=["voters", "replica"])
+def test_the_reported_answers_equal_what_a_client_observes(tmp_path, preparation):
+    opening = (*preparation, drain_everything, fill_data_disks, lose_quorum)
+    assert len(scenario.run(6, tmp_path, opening, length=0)) == len(opening)
 
 
 @pytest.mark.parametrize(

@@ -24,10 +24,10 @@ from hexhub.health.service_state import ServiceState
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
-    """Show whether clients can download and publish, and summarize the hub.
+    """Summarize the cluster, problems, mirror and backups.
 
-    Shows the stored results of the checks; `hexhub doctor` runs them again. Exit code 1: the hub
-    has a problem.
+    Starts with whether clients can download and publish. Shows the stored results of the checks;
+    `hexhub doctor` runs them again. Exit code 1: the hub has a problem.
     """
     findings = [
         finding_text.address_fix(options, Finding.from_json(each))

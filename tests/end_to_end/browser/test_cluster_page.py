@@ -47,6 +47,8 @@ def test_the_page_and_the_logs_follow_a_failover(tmp_path, chromium):
             shows("[data-refresh]", f"{name} is unreachable")
             other.kill()
             shows("#summary", "no quorum")
+            shows("#service", "Clients can download. Clients cannot publish")
+            shows("[data-refresh]", f"--join {watcher.name}@")
             assert page.evaluate("[isSamePage, document.documentElement.scrollWidth]") == [
                 True,
                 360,

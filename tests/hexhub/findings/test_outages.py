@@ -17,7 +17,7 @@ from tests.hexhub.cli.commands import operated
 from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.mirror.release_checks import open_world
 from tests.hexhub.node.unequal_members import three_members
-from tests.hexhub.storage.maintenance import metric
+from tests.hexhub.storage.maintenance import metric, publish
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
@@ -126,6 +126,18 @@ async def test_an_outage_is_reported_once_per_incident_without_a_write(node, mai
     assert subjects(mailbox)[2:] == ["Outage: Clients cannot download or publish"]
     assert (mailbox.recipients, hub.store.applied) == ([["root@example.org"]] * 3, applied)
     assert "disk full" in mailbox.part(0, "plain")
+
+
+async def test_a_healthy_week_sends_no_alert(node, mailbox):
+    hub, run_for = node.hub.hub, alerts_of(node.hub)
+    for day in range(7):
+        await publish(node.hub, f"package{day}")
+        await run_for(86400)
+        await hub.checks.renew(60)
+        hub.findings.observe()
+        await problem_alerts.task(hub).step()
+    await hub.sender.send_due()
+    assert [each for each in subjects(mailbox) if each.startswith(("Outage", "Problem"))] == []
 
 
 async def test_a_failed_outage_email_is_retried(node, mailbox):

@@ -13,6 +13,7 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 
 KEYS = {
+    *("can_download", "download_reason", "can_publish", "publish_reason"),
     "node",
     "cluster",
     "state",

@@ -120,6 +120,7 @@ async def test_the_overview_streams_live_statistics(root: Browser) -> None:
     stream = (await root.get("/admin/live")).text
     values = [json.loads(line) for line in re.findall(r"^data: (.*)$", stream, re.M)]
     assert set(values[0]) == {
+        "service",
         "requests",
         "errors",
         "stored",
