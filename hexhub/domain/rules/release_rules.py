@@ -13,6 +13,7 @@ from datetime import datetime
 from typing import Any, TypeAlias
 
 from cluster import Transaction, View
+from hexhub.domain.auth import revocations
 from hexhub.domain.core import audit, cluster_version, typed_names
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import license_rules
@@ -215,6 +216,7 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     if rule.kind in rule_names.NARROW.values():
         cluster_version.require(tx, "0.8.0", f"an {rule.kind} rule")
     tx.put(rule)
+    revocations.mark_block(tx, rule.repository)
     audit.record(tx, origin, "rule.add", _audit_params(rule), rule.created_at)
     return rule
 
@@ -227,6 +229,7 @@ def remove(
     if rule is None:
         raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
+    revocations.mark_block(tx, repository)  # the rule may have allowed a release
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
 
 

@@ -155,6 +155,21 @@ async def test_the_warning_does_not_replace_the_outcome_of_a_removal(
     assert message.endswith('hexhub key revoke deploy --org beta";level=warn')
 
 
+@pytest.mark.parametrize(
+    ("repository", "words"), [("hexpm", "until they reconnect: hub3"), ("acme", "hub3 (until 20")]
+)
+async def test_a_block_names_the_nodes_that_lack_it(hub, monkeypatch, repository, words):
+    root = await hub.user("root", admin=True, permissions=("admin",))
+    await hub.organization("acme", await hub.user("olaf"))
+    monkeypatch.setattr(Node, "stale_members", lambda node, index, seconds=60: {"hub3": seconds})
+    rule = {"kind": "deny", "pattern": "evil", "repository": repository}
+    assert words in (await root.post("/api/admin/rules", rule)).headers["x-hex-message"]
+    assert (
+        "hub3 (until 20"
+        in (await root.delete("/api/admin/keys/test?user=olaf")).headers["x-hex-message"]
+    )
+
+
 def lose_leader(monkeypatch):
     monkeypatch.setattr(Node, "lease_valid", lambda node: False)
     monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
