@@ -18,6 +18,8 @@ def client_context(ca_file: Path | str | None) -> ssl.SSLContext:
     """
     # `create_default_context(cafile=...)` would load that file instead of the system's.
     context = ssl.create_default_context()
+    # Python 3.13 sets this flag, which rejects the CAs of common inspecting proxies. curl accepts them.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if ca_file is not None:
         context.load_verify_locations(ca_file)
     with _contexts_lock:

@@ -188,14 +188,19 @@ def _root_cause(error: BaseException) -> BaseException:
 
 def _create_pool(url: str, ca_file: str | None) -> urllib3.PoolManager:
     parts = urlsplit(url)
-    tls = tls_context(ca_file) if parts.scheme == "https" else None
-    if not (proxy := select_proxy(url)):
+    proxy = select_proxy(url)
+    tls = tls_context(ca_file) if parts.scheme == "https" or proxy else None
+    if not proxy:
         return urllib3.PoolManager(maxsize=POOL_SIZE, ssl_context=tls)
     try:
         parsed = urllib3.util.parse_url(proxy)
         headers = urllib3.make_headers(proxy_basic_auth=parsed.auth and unquote(parsed.auth))
         return urllib3.ProxyManager(
-            parsed.url, proxy_headers=headers, maxsize=POOL_SIZE, ssl_context=tls
+            parsed.url,
+            proxy_headers=headers,
+            maxsize=POOL_SIZE,
+            ssl_context=tls,
+            proxy_ssl_context=tls,
         )
     except (HTTPError, ValueError):
         variable = f"{parts.scheme.upper()}_PROXY"
