@@ -5,13 +5,14 @@ Each node has one instance. Every code path that serves a release must check it 
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from cluster import Change
-from hexhub.domain.rules import release_rules
+from hexhub.domain.rules import advisory_exemptions, release_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import RefusedByRule
@@ -27,11 +28,28 @@ class ActiveRules:
         self._store = store
         self._sets: dict[str, RuleSet] = {}
         self.now = now
-        self.changes = 0
-        """Incremented when a rule or an advisory changes."""
+        self._changes = 0
+        self._expiries: list[datetime] | None = None
+        self._next_expiry: datetime | None = None
         self.refused: Counter[str] = Counter()
         """Blocked requests, by the kind of the rule."""
         store.subscribe(self._changed)
+
+    @property
+    def changes(self) -> int:
+        """Incremented when a rule or an advisory changes, and when an exemption expires."""
+        if (expiry := self.next_expiry(self.now())) != self._next_expiry:
+            self._next_expiry, self._changes = expiry, self._changes + 1
+        return self._changes
+
+    def next_expiry(self, after: datetime) -> datetime | None:
+        """Return when the next exemption expires. No earlier verdict may be cached beyond it."""
+        if (expiries := self._expiries) is None:
+            with self._store.view() as view:
+                expiring = (rule for rule in view.scan(Rule) if rule.expires_on)
+                expiries = self._expiries = sorted(map(advisory_exemptions.expiry, expiring))
+        index = bisect_right(expiries, after)
+        return expiries[index] if index < len(expiries) else None
 
     def for_repository(self, repository: str) -> RuleSet:
         """Return a repository's rules, including every change applied on this node."""
@@ -53,4 +71,4 @@ class ActiveRules:
     def _changed(self, change: Change) -> None:
         if change.keys is None or any(record in (Rule, Advisory) for record, _ in change.keys):
             self._sets.clear()
-            self.changes += 1
+            self._expiries, self._changes = None, self._changes + 1

@@ -52,6 +52,8 @@ def admit(
         return "uncacheable"
     body, path, size = content
     before_id, after_id = _response_head(response, terms)
+    # An exemption expires without a write, which would have invalidated the response.
+    expiry = call.hub.registry.filtered.rules.next_expiry(call.now)
     cached = CachedResponse(
         request=values[0],
         variant=profile.conditional_variant if response.status == 304 else profile.variant,
@@ -69,7 +71,7 @@ def admit(
         counted=counted,
         validated_at=terms.validated_at,
         renewed_by=terms.renewed_by,
-        deadline=terms.deadline,
+        deadline=min(terms.deadline, expiry.timestamp()) if expiry else terms.deadline,
         path=path,
         size=size,
         download=call.download,

@@ -225,10 +225,14 @@ class LockCheck:
             )
             if facts.own and len(self._upgrades) < UPGRADES_CACHED_MAX:
                 self._upgrades[shared] = upgrades
-        clean, held_by = upgrades.clean_version(
-            checked.release.version, needed.get(key, {}), locked
-        )
-        return replace(checked, clean=clean, held_by=held_by)
+        fixes = {
+            level: upgrades.lowest_passing(
+                level, checked.release.version, needed.get(key, {}), locked
+            )
+            for level in lock_findings.LEVELS[: lock_findings.rank(checked.worst)]
+        }
+        clean, held_by = fixes[lock_findings.LEVELS[0]]
+        return replace(checked, clean=clean, held_by=held_by, fixes=fixes)
 
     async def load(
         self, releases: Sequence[LockedRelease], in_scope: Callable[[str], bool]

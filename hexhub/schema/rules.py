@@ -64,7 +64,8 @@ class Rule(Record, kw_only=True):
 
     `kind` is in `rule_names.NAMED`, or `cooldown`, `retired`, `advisory` or `licence`. `pattern` is a
     package name with `*` wildcards, and `requirement` limits the rule to some versions. `value` is
-    the cooldown in seconds, the minimum advisory severity, or `deny` or `allow` and a license.
+    the cooldown in seconds, the minimum advisory severity, `deny` or `allow` and a license, or the
+    exempted advisory. Only that exemption has `expires_on`, its last day.
     """
 
     repository: str
@@ -74,4 +75,5 @@ class Rule(Record, kw_only=True):
     requirement: str | None = None
     value: str | None = None
     reason: str | None = None
+    expires_on: str | None = None
     created_at: datetime

@@ -30,3 +30,23 @@ def test_no_older_member_reads_a_narrow_grant(tmp_path, release):
         assert rules == {"allow-despite-cooldown jason": None, "deny evil": "Malware"}
     finally:
         members.stop()
+
+
+@releases.previous_and(releases.V0_9_0)
+def test_an_advisory_exemption_waits_for_every_member(tmp_path, release):
+    members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
+    exempt = ("rules", "allow", "cowlib", "--despite", "CVE-2026-1")
+    exempt += ("--reason", "No fix", "--expires", "2999-01-01")
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        upgrade(new, members)
+        assert "every cluster member runs HexHub 0.10.0" in new.try_command(*exempt).text
+        assert old.operator("GET", "/rules") == []
+
+        upgrade(old, members)
+        wait_for_migration(members)
+        old.command(*exempt)
+        assert [each["expires_on"] for each in old.operator("GET", "/rules")] == ["2999-01-01"]
+    finally:
+        members.stop()

@@ -18,6 +18,7 @@ from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
 from hexhub.formats.configuration.rule_names import (
     ALLOWING,
+    DESPITE_ADVISORY,
     NARROW,
     cite,
     display_name,
@@ -56,6 +57,8 @@ def rules_list(options: Options, as_json: bool) -> None:
 
 
 def _value(rule: dict[str, Any]) -> str:
+    if rule.get("expires_on"):
+        return f"until {rule['expires_on']}"
     return format_age(rule["value"]) if rule["kind"] == "cooldown" else rule["value"] or ""
 
 
@@ -103,21 +106,31 @@ def rule_options(command: Callable[..., None]) -> Callable[..., None]:
 @rules.command("allow")
 @example("jason --version '== 1.4.5' --despite cooldown")
 @example("'phoenix*' --despite deny")
+@example("cowlib --despite CVE-2026-1234 --reason 'No fix yet' --expires 2030-01-31")
 @click.argument("pattern")
 @click.option(
     "--despite",
-    type=click.Choice(list(NARROW)),
-    help="Lift only the cooldown, or only less specific deny rules.",
+    metavar="cooldown|deny|ADVISORY",
+    help="Lift only the cooldown, only less specific deny rules, or only the advisory with this ID.",
 )
+@click.option("--expires", metavar="YYYY-MM-DD", help="The last day of an advisory's exemption.")
 @version_option
 @rule_options
-def rules_allow(options: Options, despite: str | None, **values: Any) -> None:
-    """Exempt releases from the cooldown, or add them to an allowlist.
+def rules_allow(options: Options, despite: str | None, expires: str | None, **values: Any) -> None:
+    """Exempt releases from the cooldown or an advisory, or add them to an allowlist.
 
     Without --despite, the rule overrides less specific deny rules, and every cooldown, advisory,
     retirement and license rule.
     """
-    _add(options, kind=NARROW[despite] if despite else "allow", **values)
+    if despite in (None, *NARROW) and expires is None:
+        _add(options, kind=NARROW[despite] if despite else "allow", **values)
+    elif despite not in (None, *NARROW) and expires and values["reason"]:
+        _add(options, kind=DESPITE_ADVISORY, value=despite, expires_on=expires, **values)
+    else:
+        raise click.UsageError(
+            "use --despite cooldown or --despite deny without --expires, "
+            "or --despite ADVISORY_ID with --reason and --expires"
+        )
 
 
 @rules.command("deny")

@@ -26,6 +26,7 @@ from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.domain.trusted_publishing.config_values import identity, name_of, value_of
 from hexhub.errors import Invalid
+from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.formats.configuration.hub_config_file import (
     AcceptedAdvisory,
     HubFile,
@@ -424,7 +425,7 @@ def acceptance(organization: str, given: AcceptedAdvisory) -> tuple[Name, Any]:
     day = given.expires_on.strip()
     with suppress(ValueError):  # An invalid date is refused when it is applied.
         day = datetime.fromisoformat(day).date().isoformat()
-    advisory = accepted_advisories.normalize_id(given.advisory)
+    advisory = normalize_id(given.advisory)
     name = (organization, (given.project or "").strip().lower(), advisory)
     return name, {"reason": " ".join(given.reason.split()), "expires_on": day}
 

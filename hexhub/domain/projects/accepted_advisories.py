@@ -5,16 +5,17 @@ An accepted advisory is still reported, but does not fail the gate until the acc
 
 from __future__ import annotations
 
-from contextlib import suppress
-from datetime import date, datetime
+from datetime import datetime
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.projects import projects
-from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.domain.rules import advisory_exemptions
+from hexhub.errors import Invalid, NotFound
 from hexhub.formats.advisories import osv
+from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 REASON_LENGTH_MAX = 500
@@ -24,12 +25,6 @@ PER_ORGANIZATION_MAX = 1_000
 def required_role(project: str) -> str:
     """The role that may change acceptances. `project` is empty for the whole organization."""
     return "write" if project else "admin"
-
-
-def normalize_id(advisory: str) -> str:
-    """The canonical spelling of an ID, so that IDs match in any case."""
-    upper = advisory.strip().upper()
-    return "GHSA-" + upper[5:].lower() if upper.startswith("GHSA-") else upper
 
 
 def is_expired(row: AcceptedAdvisory, now: datetime) -> bool:
@@ -77,19 +72,10 @@ def accept(
     if organization == PUBLIC:
         raise NotFound
     name = organizations.find(tx, organization).name
-    errors: dict[str, str | Errors] = {}
-    if not osv.ID.fullmatch(advisory.strip()):
-        errors["advisory"] = "must be an advisory ID, such as CVE-2026-1234"
     text = " ".join(reason.split()) if isinstance(reason, str) else ""
+    day, errors = advisory_exemptions.validate(advisory, expires_on, None if allow_expired else now)
     if not 0 < len(text) <= REASON_LENGTH_MAX or not text.isprintable():
         errors["reason"] = f"must be 1 to {REASON_LENGTH_MAX} printable characters"
-    day = None
-    with suppress(ValueError):
-        day = date.fromisoformat(str(expires_on).strip())
-    if day is None:
-        errors["expires_on"] = "must be a date in the form YYYY-MM-DD"
-    elif day < now.date() and not allow_expired:
-        errors["expires_on"] = "must not be in the past"
     if errors:
         raise Invalid(errors)
     row = AcceptedAdvisory(
@@ -97,7 +83,7 @@ def accept(
         project=project and projects.project_name(project),
         advisory=normalize_id(advisory),
         reason=text,
-        expires_on=str(day),
+        expires_on=day,
         accepted_by=origin.by,
         accepted_at=now,
     )

@@ -6,13 +6,13 @@ These are pure functions; `repositories/lock_check.py` loads the registry data.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hexhub.domain.catalog import resolver
-from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import SEVERITIES, Verdict
 from hexhub.errors import Malformed
+from hexhub.formats.advisories.advisory_ids import alias_groups, normalize_id
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.git import git_names
 from hexhub.formats.repository.registry_values import (
@@ -74,6 +74,7 @@ class CheckedRelease:
 
     `clean` is the lowest fixed version that is compatible with the rest of the lock; if there
     is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
+    `fixes` has both for each level, considering the versions whose findings are all below it.
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
     registry entry was used because the upstream is unavailable. A `contradicted` release is not
     checked, as in an outage, because the upstream's list and its registry entry disagree. Nor is one
@@ -85,6 +86,7 @@ class CheckedRelease:
     findings: tuple[Finding, ...] = ()
     clean: str | None = None
     held_by: tuple[str, ...] = ()
+    fixes: Mapping[str, tuple[str | None, tuple[str, ...]]] = field(default_factory=dict)
     accepted: tuple[tuple[Finding, AcceptedAdvisory], ...] = ()
     not_checked: str | None = None
     stale: bool = False
@@ -141,7 +143,7 @@ def checksum_differs(locked: LockedRelease, release: RegistryRelease) -> bool:
 def of_advisories(advisories: Sequence[Advisory]) -> list[Finding]:
     """One finding per vulnerability, with the highest rating among its aliased advisories."""
     found = []
-    for group in _alias_groups(advisories):
+    for group in alias_groups(advisories):
         first = min(
             group, key=lambda one: ([not one.id.startswith(p) for p in PREFERRED_IDS], one.id)
         )
@@ -152,32 +154,13 @@ def of_advisories(advisories: Sequence[Advisory]) -> list[Finding]:
     return found
 
 
-def _alias_groups(advisories: Sequence[Advisory]) -> Iterator[list[Advisory]]:
-    """The connected components of the alias relation, which OSV defines as transitive."""
-    by_id: dict[str, list[int]] = {}
-    for index, each in enumerate(advisories):
-        for id in (each.id, *each.aliases):
-            by_id.setdefault(id.upper(), []).append(index)
-    seen: set[int] = set()
-    for start in range(len(advisories)):
-        group, pending = [], [start]
-        while pending:
-            if (index := pending.pop()) not in seen:
-                seen.add(index)
-                group.append(each := advisories[index])
-                for id in (each.id, *each.aliases):
-                    pending += by_id.pop(id.upper(), ())
-        if group:
-            yield group
-
-
 def acceptance_of(
     finding: Finding, accepted: Mapping[str, AcceptedAdvisory]
 ) -> AcceptedAdvisory | None:
     """The acceptance that covers an advisory finding under any of its IDs."""
     if finding.kind != "advisory":
         return None
-    ids = map(accepted_advisories.normalize_id, (finding.id, *finding.aliases))
+    ids = map(normalize_id, (finding.id, *finding.aliases))
     return next((accepted[id] for id in ids if id in accepted), None)
 
 
@@ -217,43 +200,56 @@ class Upgrades:
         self._package, self._is_blocked, self._accepted = package, is_blocked, accepted
         self._releases = {each.version: each for each in package.releases}
         self._versions = resolver.Resolver(map(resolver.Candidate, self._releases))
-        self._clean: dict[str, bool] = {}
+        self._ranks: dict[str, int] = {}
 
-    def _is_clean(self, candidate: resolver.Candidate) -> bool:
-        if (clean := self._clean.get(candidate.version)) is None:
-            package, release = self._package, self._releases[candidate.version]
-            findings = of_release(LockedRelease(package.name, release.version), package, release)
-            accepted = all(acceptance_of(each, self._accepted) for each in findings)
-            clean = self._clean[candidate.version] = accepted and not self._is_blocked(release)
-        return clean
+    def _worst_rank(self, version: str) -> int:
+        """A blocked release cannot be installed, so it passes no level."""
+        if (worst := self._ranks.get(version)) is None:
+            package, release = self._package, self._releases[version]
+            findings = of_release(LockedRelease(package.name, version), package, release)
+            left = [each for each in findings if not acceptance_of(each, self._accepted)]
+            worst = max((rank(each.severity) for each in left), default=0)
+            worst = self._ranks[version] = len(LEVELS) if self._is_blocked(release) else worst
+        return worst
 
-    def clean_version(
+    def lowest_passing(
         self,
+        level: str,
         current: str,
         needed: Mapping[str, Sequence[str]],
         locked: Mapping[tuple[str, str], str],
     ) -> tuple[str | None, tuple[str, ...]]:
-        """Find the lowest unblocked upgrade that fits the lock file and has no unaccepted findings.
+        """Find the lowest unblocked upgrade that fits the lock file and passes the gate at `level`.
 
         Returns that version, or None and the conflicting locked releases (`CheckedRelease.held_by`).
         `needed` maps each requirement on this package to the locked releases that have it. `locked`
         has the version of every repository and package in the lock. An optional dependency
-        constrains a package once that is locked.
+        constrains a package once that is locked. A requirement that the lock already violates is
+        overridden, and constrains nothing.
         """
         package, releases = self._package, self._releases
         held: tuple[str, ...] = ()
+        needed = {text: each for text, each in needed.items() if _satisfies(text, current)}
+
+        def passes(candidate: resolver.Candidate) -> bool:
+            return self._worst_rank(candidate.version) < rank(level)
+
+        def conflicts(version: str) -> Iterator[str]:
+            for each in releases[version].dependencies if version in releases else ():
+                pinned = locked.get((each.repository or package.repository, each.package))
+                if pinned is not None and not _satisfies(each.requirement, pinned):
+                    yield f"{each.package} {pinned}"
+
+        overridden = set(conflicts(current))
         try:
-            for version in self._versions.upgrades(current, among=self._is_clean):
+            for version in self._versions.upgrades(current, among=passes):
                 against = [
                     f"{dependent} ({requirement})"
                     for requirement, dependents in needed.items()
                     if not _satisfies(requirement, version)
                     for dependent in dependents[:HELD_BY_MAX]
                 ]
-                for each in releases[version].dependencies:
-                    pinned = locked.get((each.repository or package.repository, each.package))
-                    if pinned is not None and not _satisfies(each.requirement, pinned):
-                        against.append(f"{each.package} {pinned}")
+                against += [each for each in conflicts(version) if each not in overridden]
                 if not against:
                     return version, ()
                 held = held or tuple(against[:HELD_BY_MAX])

@@ -12,9 +12,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from hexhub.domain.rules import license_rules
+from hexhub.domain.rules import advisory_exemptions, license_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import ALLOWED, SEVERITIES, Verdict
+from hexhub.formats.advisories.advisory_ids import alias_groups, normalize_id
 from hexhub.formats.configuration import rule_names
 from hexhub.formats.repository.registry_values import (
     Advisory,
@@ -56,12 +57,32 @@ def _decide(
     now: datetime,
 ) -> Verdict:
     applicable = rules.applicable(name, version)
+    exemptions = [each for each in applicable.exemptions if now < advisory_exemptions.expiry(each)]
+    if exemptions and package and release:
+        release = _without_exempted(exemptions, package, release)
     found = _apply_automatic(applicable.automatic, package, release, now)
-    if not found.refused and (named := applicable.deny or applicable.grant):
+    named = applicable.deny or applicable.grant or next(iter(exemptions), None)
+    if named and not found.refused:
         found = Verdict(named is applicable.deny, named, rule_names.describe_match(named.id))
     if found.rule is None or found.rule.reason is None:
         return found
     return replace(found, why=rule_names.with_reason(found.why, found.rule.reason))
+
+
+def _without_exempted(
+    exemptions: Sequence[Rule], package: RegistryPackage, release: RegistryRelease
+) -> RegistryRelease:
+    """Remove the exempted advisories from a release, with their records in other databases."""
+    listed, ids = package.advisories, {rule.value for rule in exemptions}
+    named = {index: listed[index] for index in release.advisory_indexes if index < len(listed)}
+    exempted = {
+        advisory
+        for group in alias_groups(list(named.values()))
+        if any(normalize_id(id) in ids for each in group for id in (each.id, *each.aliases))
+        for advisory in group
+    }
+    left = tuple(index for index in release.advisory_indexes if named.get(index) not in exempted)
+    return replace(release, advisory_indexes=left)
 
 
 def _apply_automatic(

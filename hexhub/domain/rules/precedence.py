@@ -12,7 +12,13 @@ from fnmatch import fnmatchcase
 
 from hexhub.domain.rules import license_rules
 from hexhub.errors import Malformed
-from hexhub.formats.configuration.rule_names import ALLOWING, DESPITE_COOLDOWN, DESPITE_DENY, NAMED
+from hexhub.formats.configuration.rule_names import (
+    ALLOWING,
+    DESPITE_ADVISORY,
+    DESPITE_COOLDOWN,
+    DESPITE_DENY,
+    NAMED,
+)
 from hexhub.formats.packages.version import Requirement, Version
 from hexhub.schema import Rule
 
@@ -25,6 +31,8 @@ class Applicable:
     automatic: Sequence[Rule] = ()
     """These need the release's facts. Any of them can block it."""
     grant: Rule | None = None
+    exemptions: Sequence[Rule] = ()
+    """Each exempts one advisory, and may have expired."""
 
 
 class RuleSet:
@@ -85,7 +93,9 @@ def _select(matching: Sequence[Rule]) -> Applicable:
         return Applicable(deny)
     lifted = (*NAMED, "cooldown") if DESPITE_COOLDOWN in best else NAMED
     automatic = [rule for rule in matching if rule.kind not in lifted]
-    return Applicable(None, automatic, best.get(DESPITE_COOLDOWN) or best.get(DESPITE_DENY))
+    grant = best.get(DESPITE_COOLDOWN) or best.get(DESPITE_DENY)
+    exemptions = [rule for rule in matching if rule.kind == DESPITE_ADVISORY]
+    return Applicable(None, automatic, grant, exemptions)
 
 
 def _rank(rule: Rule) -> tuple[bool, bool, int]:

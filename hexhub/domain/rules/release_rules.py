@@ -16,11 +16,13 @@ from cluster import Transaction, View
 from hexhub.domain.auth import revocations
 from hexhub.domain.core import audit, cluster_version, typed_names
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.rules import license_rules
+from hexhub.domain.rules import advisory_exemptions, license_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
+from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.formats.configuration import rule_names
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
+from hexhub.formats.configuration.rule_names import DESPITE_ADVISORY
 from hexhub.formats.packages.version import Requirement
 from hexhub.formats.repository.registry_values import (
     Severity,
@@ -68,8 +70,14 @@ def build_rule(
     now: datetime,
     repository: str | None = None,
     reason: object = None,
+    expires_on: object = None,
+    allow_expired: bool = False,
 ) -> Rule:
-    """Validate user input and build a rule. `pattern` may name the repository. Raises Invalid with all errors."""
+    """Validate user input and build a rule. Raises Invalid with all errors.
+
+    `pattern` may name the repository. `allow_expired` is for hub.yaml, which must still apply after
+    a date in it has passed.
+    """
     errors: dict[str, str | Errors] = {}
     kind = rule_names.stored_id(kind)
     repository, names = typed_names.split_package(str(pattern), repository, "pattern")
@@ -90,12 +98,19 @@ def build_rule(
         normalized = _value(kind, value)
     except Invalid as error:
         errors.update(error.errors)
+    day = None
+    if kind == DESPITE_ADVISORY:
+        normalized, earliest = normalize_id(str(value or "")), None if allow_expired else now
+        day, problems = advisory_exemptions.validate(normalized, expires_on, earliest)
+        errors |= problems | ({} if stated else {"reason": "is required to exempt an advisory"})
+    elif expires_on:  # ignoring it would make a temporary rule permanent
+        errors["expires_on"] = f"applies only to {DESPITE_ADVISORY} rules"
     if errors:
         raise Invalid(errors)
     if kind not in rule_names.NAMED:
         requirement = None
     needed = str(requirement) if requirement is not None else None
-    id = " ".join([kind, names, *([needed] if needed else [])])
+    id = " ".join(filter(None, (kind, normalized if day else None, names, needed)))
     if kind == license_rules.KIND:
         # Several license rules can share a pattern, so the ID includes the license.
         id = f"{kind} {normalized}" + (f" of {names}" if names != "*" else "")
@@ -107,6 +122,7 @@ def build_rule(
         requirement=needed,
         value=normalized,
         reason=stated or None,
+        expires_on=day,
         created_at=now,
     )
 
@@ -122,14 +138,15 @@ def _value(kind: str, value: object) -> str | None:
             return _parse_severity(value)
         case license_rules.KIND:
             return license_rules.parse_value(value)
-    narrow = " or ".join(rule_names.NARROW.values())
+    narrow = f"{', '.join(rule_names.NARROW.values())} or {DESPITE_ADVISORY}"
     raise Invalid({"kind": f"must be allow, deny, cooldown, retired, advisory, license, {narrow}"})
 
 
 def parse_rule(text: str, now: datetime, repository: str | None = None) -> Rule:
     """Parse a one-line rule. Raises Invalid.
 
-    Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_* # a reason`.
+    Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_* # a reason`,
+    `allow-despite-advisory CVE-2026-1 until 2027-01-31 cowlib # a reason`.
     """
     text, _, reason = text.partition(rule_names.REASON_SEPARATOR)
     kind, _, rest = text.strip().partition(" ")
@@ -138,14 +155,17 @@ def parse_rule(text: str, now: datetime, repository: str | None = None) -> Rule:
         return build_rule(
             license_rules.KIND, pattern.strip() or "*", None, value_text, now, repository, reason
         )
-    value = None
-    if kind in ("cooldown", "advisory"):
+    value = day = None
+    if kind in ("cooldown", "advisory", DESPITE_ADVISORY):
         value, _, rest = rest.strip().partition(" ")
+    if kind == DESPITE_ADVISORY:
+        day, _, rest = rest.strip().removeprefix("until ").strip().partition(" ")
     pattern, _, requirement = rest.strip().partition(" ")
     if kind in rule_names.NAMED and not pattern:
         raise Invalid({"pattern": f"{kind} needs the name of a package"})
+    needed = requirement.strip() or None
     return build_rule(
-        kind, pattern or "*", requirement.strip() or None, value, now, repository, reason
+        kind, pattern or "*", needed, value, now, repository, reason, day, allow_expired=True
     )
 
 
@@ -156,7 +176,8 @@ def format_rule(rule: Rule) -> str:
         return rule.id + reason
     value = rule_names.format_age(rule.value) if rule.kind == "cooldown" else rule.value
     named = rule.pattern if rule.pattern != "*" or rule.kind in rule_names.NAMED else None
-    return " ".join(filter(None, (rule.kind, value, named, rule.requirement))) + reason
+    until = rule.expires_on and f"until {rule.expires_on}"
+    return " ".join(filter(None, (rule.kind, value, until, named, rule.requirement))) + reason
 
 
 def _age_s(value: object) -> int:
@@ -215,6 +236,8 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
         cluster_version.require_after_first_release(tx, "license rules")
     if rule.kind in rule_names.NARROW.values():
         cluster_version.require(tx, "0.8.0", f"an {rule.kind} rule")
+    if rule.kind == DESPITE_ADVISORY:
+        cluster_version.require(tx, "0.10.0", f"an {rule.kind} rule")
     tx.put(rule)
     revocations.mark_block(tx, rule.repository)
     audit.record(tx, origin, "rule.add", _audit_params(rule), rule.created_at)
@@ -235,4 +258,5 @@ def remove(
 
 def _audit_params(rule: Rule) -> dict[str, Any]:
     params = {"rule": rule.id, "repository": rule.repository, "value": rule.value}
-    return params | ({"reason": rule.reason} if rule.reason else {})
+    optional = {"reason": rule.reason, "expires_on": rule.expires_on}
+    return params | {name: each for name, each in optional.items() if each}

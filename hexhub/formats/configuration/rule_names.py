@@ -13,7 +13,9 @@ DESPITE_DENY, DESPITE_COOLDOWN = "allow-despite-deny", "allow-despite-cooldown"
 """The narrow grants are kinds of their own, so that no older program reads one as `allow`."""
 NARROW = {"cooldown": DESPITE_COOLDOWN, "deny": DESPITE_DENY}
 """By the kind of rule that each lifts."""
-ALLOWING = ("allow", *NARROW.values())
+DESPITE_ADVISORY = "allow-despite-advisory"
+"""Lifts no rule, but makes the advisory rules ignore one advisory."""
+ALLOWING = ("allow", *NARROW.values(), DESPITE_ADVISORY)
 NAMED = ("deny", *ALLOWING)
 """The kinds that need only a release's name and version."""
 REASON_SEPARATOR = " # "

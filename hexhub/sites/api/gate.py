@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -65,6 +65,7 @@ async def respond(
 
     With a threshold, a failed check is a 422 and an incomplete one a 403 or 503.
     """
+    report = replace(report, threshold=options.threshold)
     outcome = report.outcome(options.threshold)
     status, message = 200, ""
     if options.threshold and outcome == "failed":

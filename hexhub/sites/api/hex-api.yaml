@@ -7953,10 +7953,16 @@ components:
           type: array
           items:
             type: string
+        passing_version:
+          description: For a release that fails the level in `fail`, the lowest compatible version that passes it.
+          type:
+          - string
+          - 'null'
       required:
       - clean_version
       - held_by
       - package
+      - passing_version
       - reasons
       - repository
       - severity

@@ -23,7 +23,7 @@ from hexhub.sites.shared.projects import projects_locks
 routes = Routes(operator_pipeline)
 
 RULE = """{repository: str, id: str, kind: str, pattern: str, requirement: str|null,
-    value: str|null, reason: str|null, created_at: time}"""
+    value: str|null, reason: str|null, expires_on: str|null, created_at: time}"""
 
 
 def _rule_json(rule: Rule) -> dict[str, object]:
@@ -35,6 +35,7 @@ def _rule_json(rule: Rule) -> dict[str, object]:
         "requirement": rule.requirement,
         "value": rule.value,
         "reason": rule.reason,
+        "expires_on": rule.expires_on,
         "created_at": rule.created_at,
     }
 
@@ -48,6 +49,7 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
         call.now,
         str(values.get("repository") or ""),
         values.get("reason"),
+        values.get("expires_on"),
     )
 
 
@@ -69,6 +71,7 @@ async def list_rules(call: Call) -> object:
         "value": str | int | float | None,
         "repository": str | None,
         "reason": str | None,
+        "expires_on": str | None,
     },
     status=201,
 )
@@ -76,6 +79,7 @@ async def add(call: Call) -> object:
     """Add a rule. `matched` has up to 100 known releases that it blocks or allows.
 
     The kinds `allow-despite-cooldown` and `allow-despite-deny` lift only that kind of rule.
+    `allow-despite-advisory` exempts the advisory in `value`, and requires `reason` and `expires_on`.
     `matched_all` is false if the rule may affect other known releases.
     """
     rule = await call.hub.store.transact(

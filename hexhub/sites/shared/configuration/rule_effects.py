@@ -16,9 +16,11 @@ from hexhub.domain.rules import precedence
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.formats.configuration.rule_names import (
     ALLOWING,
+    DESPITE_ADVISORY,
     DESPITE_DENY,
     NAMED,
     NARROW,
+    cite,
     display_name,
 )
 from hexhub.formats.packages.version import is_stable, sort_key
@@ -60,8 +62,12 @@ async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
                 match.matched.append(f"{target} {version}")
             elif _is_overridden(rule, blocked.get(version)):
                 overridden.append(f"{target} {version}")
+        if rule.kind == DESPITE_ADVISORY and versions:  # older releases often have other advisories
+            newest = max(versions, key=_recency)
+            if (left := blocked.get(newest)) and left.rule and left.rule.kind != "cooldown":
+                match.warn(f"{target} {newest} is still blocked by {cite(left.rule.id, left.why)}")
         if rule.kind in ALLOWING and (allowed := set(versions) - blocked.keys()):
-            exempted[target.name] = max(allowed, key=lambda each: (is_stable(each), sort_key(each)))
+            exempted[target.name] = max(allowed, key=_recency)
     await asyncio.gather(
         *(
             blocked_dependencies.warn(hub, match, rule.repository, *each)
@@ -147,6 +153,10 @@ def warn_of_broad_grant(match: Match, rule: Rule, others: Sequence[Rule]) -> Non
             match.warn(
                 f"{_title(each)} still overrides all other kinds of rules, until you remove it"
             )
+
+
+def _recency(version: str) -> tuple[object, ...]:
+    return is_stable(version), sort_key(version)
 
 
 def _decides_all(rule: Rule) -> bool:
@@ -272,4 +282,4 @@ def _is_overridden(rule: Rule, verdict: Verdict | None) -> bool:
         return verdict is None and not _decides_all(rule)
     if rule.kind in NARROW.values() and not rule.requirement:
         return bool(verdict and verdict.rule and verdict.rule.kind == "deny")
-    return rule.kind in NAMED
+    return rule.kind in NAMED and rule.kind != DESPITE_ADVISORY

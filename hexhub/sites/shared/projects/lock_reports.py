@@ -38,11 +38,12 @@ SUMMARY_MAX = 5
 
 @dataclass(frozen=True)
 class LockReport:
-    """`file` is the kind of lock file."""
+    """`file` is the kind of lock file, and `threshold` the level that its advice must pass."""
 
     file: str
     releases: Sequence[CheckedRelease]
     external: Sequence[ExternalDependency]
+    threshold: str | None = None
 
     @cached_property
     def found(self) -> list[CheckedRelease]:
@@ -100,7 +101,9 @@ async def as_json(report: LockReport, threshold: str | None = None) -> dict[str,
         "outcome": report.outcome(threshold),
         "packages": len(report.releases),
         "worst": report.worst,
-        "findings": await time_slices.gather(map(_release_json, report.found)),
+        "findings": await time_slices.gather(
+            _release_json(each, threshold) for each in report.found
+        ),
         "accepted": await time_slices.gather(
             _identity(each)
             | _finding_json(one)
@@ -161,12 +164,13 @@ def _finding_json(one: Finding) -> dict[str, Any]:
     }
 
 
-def _release_json(each: CheckedRelease) -> dict[str, Any]:
+def _release_json(each: CheckedRelease, threshold: str | None) -> dict[str, Any]:
     return _identity(each) | {
         "severity": each.worst,
         "reasons": list(map(_finding_json, each.findings)),
         "clean_version": each.clean,
         "held_by": list(each.held_by),
+        "passing_version": each.fixes.get(threshold or "", (None,))[0],
     }
 
 
@@ -176,7 +180,7 @@ def name(each: CheckedRelease) -> str:
     return f"{'' if of.organization == PUBLIC else f'{of.organization}/'}{of.name} {of.version}"
 
 
-def remedy(each: CheckedRelease) -> str:
+def remedy(each: CheckedRelease, threshold: str | None = None) -> str:
     """Return advice for resolving a release's findings, such as `update to 1.4.1`."""
     if any(one.kind == "checksum" for one in each.findings):
         return "find out whether the release or the lock file was changed, then lock it again"
@@ -186,8 +190,16 @@ def remedy(each: CheckedRelease) -> str:
             "depend on the local package, and check a private one with an API key that can read it; "
             f"if the upstream one is trusted, `{allow}` serves it instead"
         )
-    if each.clean:
-        return f"update to {each.clean}"
+    # Unless the release fails a threshold, prefer a clean version to one without its worst finding.
+    level = threshold if threshold in each.fixes else None if each.clean else each.worst
+    version, held_by = each.fixes.get(level or "", (each.clean, ()))
+    if version and version == each.clean:
+        return f"update to {version}"
+    if version:
+        clean = f"; {each.clean} is clean" if each.clean else ""
+        return f"update to {version}, whose findings are below {level}{clean}"
+    if held_by != each.held_by:
+        return f"a version whose findings are below {level} conflicts with {', '.join(held_by)}"
     if each.held_by:
         return f"a clean version conflicts with {', '.join(each.held_by)}"
     return "no newer clean version is known"
@@ -201,7 +213,9 @@ def describe(one: Finding) -> str:
 def failure_message(report: LockReport) -> str:
     """The most severe findings in one line."""
     first, more = report.found[:SUMMARY_MAX], len(report.found) - SUMMARY_MAX
-    named = "; ".join(f"{name(each)} ({each.worst}): {remedy(each)}" for each in first)
+    named = "; ".join(
+        f"{name(each)} ({each.worst}): {remedy(each, report.threshold)}" for each in first
+    )
     return named + (f"; and {more} more" if more > 0 else "")
 
 
@@ -248,7 +262,7 @@ def as_text(report: LockReport) -> str:
             lines.append(f"  {describe(one)}")
             lines += [f"  aliases: {', '.join(one.aliases)}"] if one.aliases else []
             lines += [f"  {one.url}"] if one.url else []
-        lines.append(f"  -> {remedy(each)}")
+        lines.append(f"  -> {remedy(each, report.threshold)}")
     sections = {
         "accepted": [
             f"{name(each)}: {one.id} ({one.severity}) until {row.expires_on}: {row.reason}"

@@ -38,7 +38,7 @@ def render(report: LockReport, path: str, hub_url: str) -> bytes:
     rules: dict[str, dict[str, Any]] = {}
     uri = quote(path)
     results = [
-        _result(each, one, uri, lock_reports.remedy(each), rules)
+        _result(each, one, uri, lock_reports.remedy(each, report.threshold), rules)
         for each in report.found
         for one in each.findings
     ]

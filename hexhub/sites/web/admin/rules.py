@@ -10,7 +10,12 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, abbreviate, split_package
 from hexhub.domain.rules import license_rules, release_rules
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats.configuration.rule_names import ALLOWING, DESPITE_COOLDOWN, DESPITE_DENY
+from hexhub.formats.configuration.rule_names import (
+    ALLOWING,
+    DESPITE_ADVISORY,
+    DESPITE_COOLDOWN,
+    DESPITE_DENY,
+)
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.cache.totals import ENTRIES
@@ -31,6 +36,7 @@ KINDS = (
     ("deny", "Deny: block packages by name"),
     (DESPITE_COOLDOWN, "Allow despite the cooldown: for an urgent fix"),
     (DESPITE_DENY, "Allow despite deny rules: for an allowlist"),
+    (DESPITE_ADVISORY, "Allow despite one advisory: until it has a fix"),
     ("allow", "Allow despite all rules, including later advisories"),
 )
 PREFILLED = ("kind", "repository", "pattern", "requirement")
@@ -102,6 +108,8 @@ async def add_rule(call: Call) -> StreamResponse:
         value = form_text(call, "severity") or value
     if kind == license_rules.KIND:
         value = f"{form_text(call, 'action') or 'deny'} {form_text(call, 'licence')}"
+    if is_exemption := kind == DESPITE_ADVISORY:
+        value = form_text(call, "advisory")
     try:
         rule: Rule = release_rules.build_rule(
             kind,
@@ -111,6 +119,7 @@ async def add_rule(call: Call) -> StreamResponse:
             call.now,
             _chosen(form_text(call, "repository")),
             form_text(call, "reason"),
+            form_text(call, "expires_on") if is_exemption else None,
         )
     except Invalid as error:
         return _rules(

@@ -13,6 +13,7 @@ from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.formats.dependencies.lock_mutations import mutations
 from tests.hexhub.sites.api.example_projects import AFFECTED, FILE, LOCK, PROJECTS, mara
+from tests.support.advisories import record
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement, tarball
 
@@ -233,3 +234,46 @@ async def test_third_party_requires_access_to_the_packages_of_a_rebar_lock(mara)
     ):
         assert (await mara.put(f"{path}/lock?fail=high&{query}", data=lock)).status == expected
         assert (await mara.get(path)).value["outcome"] == outcome
+
+
+async def test_the_advice_names_the_lowest_release_that_passes_the_requested_level(hub, mara):
+    versions = ("2.0.0", "2.1.0", "2.2.0")
+    for version in versions:
+        assert (await mara.publish(tarball("cowlib", version, {"a": b""}))).status == 201
+    await put(
+        hub,
+        record("HIGH-1", "cowlib", rating="high", versions=versions[:1]),
+        record("MEDIUM-1", "cowlib", rating="medium", versions=versions[:2]),
+        record("LOW-1", "cowlib", rating="low", versions=versions),
+    )
+
+    async def advice(query):
+        lock = mix_lock({"cowlib": "2.0.0"})
+        text = (await mara.post(f"/api/check?format=text&{query}", data=lock)).body.decode()
+        (found,) = (await mara.post(f"/api/check?{query}", data=lock)).value["findings"]
+        return text.partition("-> ")[2].strip(), found["passing_version"]
+
+    below = "update to {}, whose findings are below {}".format
+    assert await advice("fail=high") == (below("2.1.0", "high"), "2.1.0")
+    assert await advice("fail=medium") == (below("2.2.0", "medium"), "2.2.0")
+    assert await advice("fail=low") == ("no newer clean version is known", None)
+    assert await advice("") == (below("2.1.0", "high"), None)
+
+    await mara.publish(tarball("cowlib", "2.3.0", {"a": b""}))
+    assert await advice("fail=high") == (below("2.1.0", "high") + "; 2.3.0 is clean", "2.1.0")
+    assert await advice("") == ("update to 2.3.0", None)
+
+
+async def test_a_requirement_that_the_lock_overrides_prevents_no_update(hub, mara):
+    async def publish(name, version, **requirements):
+        body = tarball(name, version, {"a": b""}, requirements=requirements)
+        assert (await mara.publish(body)).status == 201
+
+    await publish("low", "2.0.0")
+    for version in ("2.0.0", "2.1.0"):
+        await publish("cowlib", version, low=Requirement("~> 1.0"))
+    await publish("gun", "1.0.0", cowlib=Requirement("~> 1.0"))
+    await put(hub, record("HIGH-1", "cowlib", versions=["2.0.0"]))
+    lock = mix_lock({"low": "2.0.0", "cowlib": "2.0.0", "gun": "1.0.0"})
+    (found,) = (await mara.post("/api/check", data=lock)).value["findings"]
+    assert (found["clean_version"], found["held_by"]) == ("2.1.0", [])
