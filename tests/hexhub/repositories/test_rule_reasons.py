@@ -98,6 +98,7 @@ async def test_one_private_line_names_the_newest_rules_of_a_package(scene):
     headers = (await scene.hub.nobody.get("/repo/packages/jason")).headers
     line = "The hub blocks jason 2.0.3 (Lucke 3), 2.0.2 (Lucke 2), 2.0.1 (Lucke 1) and more"
     line += ". A project on an allowed version needs no change"
+    line += ". Otherwise, run HEX_COOLDOWN=0d mix deps.update jason"
     assert headers["X-Hex-Message"] == f'"{line}";level=warn'
     assert headers["Cache-Control"].startswith("private")
     assert "X-Hex-Message" not in (await scene.mara.get("/repo/packages/open")).headers

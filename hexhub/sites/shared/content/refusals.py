@@ -25,7 +25,12 @@ from hexhub.sites.shared.content import archives
 NO_RULES = RuleSet(())
 ANNOUNCED_MAX = 3
 ANNOUNCED_FOR = timedelta(days=7)
-UNAFFECTED = "A project on an allowed version needs no change"
+ADVICE = (
+    "A project on an allowed version needs no change. "
+    "Otherwise, run HEX_COOLDOWN=0d mix deps.update {name}"
+)
+"""Hex lifts its own cooldown for a locked release that has an advisory, but cannot see the advisory
+of an omitted release. It would then skip a recent fix, and downgrade."""
 
 
 class Kind(StrEnum):
@@ -77,7 +82,7 @@ def describe_denials(call: Call, name: str) -> str | None:
     parts += _describe_advisories(call, name)
     more = " and more" * (len(parts) > ANNOUNCED_MAX)
     versions = f"{', '.join(parts[:ANNOUNCED_MAX])}{more}"
-    return f"The hub blocks {name} {versions}. {UNAFFECTED}" if parts else None
+    return f"The hub blocks {name} {versions}. {ADVICE.format(name=name)}" if parts else None
 
 
 def _describe_advisories(call: Call, name: str) -> Iterator[str]:
