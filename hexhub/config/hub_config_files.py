@@ -12,7 +12,7 @@ import msgspec
 from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import hub_config_file
-from hexhub.formats.configuration.hub_config_file import Hook, HubFile, Secret
+from hexhub.formats.configuration.hub_config_file import Hook, HubFile, Secret, Warn
 from hexhub.formats.text import text_file
 
 FILE_MAX = 16 * 1024 * 1024
@@ -20,14 +20,14 @@ SECRET_MAX = 4096
 ENDINGS = (".yaml", ".yml", ".json")
 
 
-def read(path: Path) -> list[HubFile]:
+def read(path: Path, warn: Warn | None = None) -> list[HubFile]:
     """Read a file, or all files in a directory. Raises Malformed with the file name."""
-    return [_read(each)[0] for each in _list_files(path)]
+    return [_read(each, warn)[0] for each in _list_files(path)]
 
 
-def read_with_content(path: Path) -> tuple[list[HubFile], str]:
+def read_with_content(path: Path, warn: Warn | None = None) -> tuple[list[HubFile], str]:
     """Like `read`, plus a text that changes with every edit, even of a comment or a secret."""
-    found = [_read(each) for each in _list_files(path)]
+    found = [_read(each, warn) for each in _list_files(path)]
     secrets = msgspec.json.encode([file for file, _ in found]).decode()
     return [file for file, _ in found], "\0".join([*(text for _, text in found), secrets])
 
@@ -65,12 +65,13 @@ def _walk(directory: Path) -> Iterator[Path]:
             yield each
 
 
-def _read(path: Path) -> tuple[HubFile, str]:
+def _read(path: Path, warn: Warn | None) -> tuple[HubFile, str]:
     try:
         if path.stat().st_size > FILE_MAX:
             raise Malformed(f"is larger than {FILE_MAX >> 20} MB")
         text = text_file.decode(path.read_bytes())
-        file = hub_config_file.read(text, check_rule=rule_problem)
+        warn_of_file = warn and (lambda problem: warn(f"{path}: {problem}"))
+        file = hub_config_file.read(text, check_rule=rule_problem, warn=warn_of_file)
     except Malformed as error:
         raise type(error)(f"{path}: {error}") from None
     except OSError as error:

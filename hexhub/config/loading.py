@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -17,6 +18,7 @@ from hexhub.config.settings import SETTINGS_FILE, Config, Declaration, declared,
 from hexhub.config.sources import PREFIX, RawValue, find, read_sources
 from hexhub.config.values import STARS
 from hexhub.errors import CannotStart
+from hexhub.formats.configuration import digit_groups
 
 DEFAULT = "default"
 _LONGEST_SHOWN = 80  # characters of a bad value in an error
@@ -66,6 +68,7 @@ def load(
     sources = read_sources(environ, files, flags, launch)
     known: dict[str, Any] = {"checkout": checkout, "home": home}
     origins: dict[str, str] = {}
+    warnings = []
     for name, about in declared().items():
         found = find(name, about, sources, checkout)
         if found is None:
@@ -74,8 +77,14 @@ def load(
         value = _parse(found, about)
         known[name] = found.directory / value if isinstance(value, Path) else value
         origins[name] = found.kind
+        if isinstance(value, int | timedelta) and (
+            problem := digit_groups.find_problem(found.text)
+        ):
+            warnings.append(f"{found.label}: {problem}")
         files += [found.file] if found.file else []
-    config = Config(sources=MappingProxyType(origins), files=tuple(files), **known)
+    config = Config(
+        sources=MappingProxyType(origins), files=tuple(files), warnings=tuple(warnings), **known
+    )
     if check:
         _check(config)
     return config

@@ -156,6 +156,8 @@ class Config:
     sources: Mapping[str, str] = field(repr=False, compare=False)
     files: tuple[Path, ...] = field(default=(), repr=False, compare=False)
     """The settings files and secret files that were read."""
+    warnings: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """About valid values that are probably mistakes."""
 
     # Server
     hex_test_mode: bool = _setting(

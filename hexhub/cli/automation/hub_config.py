@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.common.local_node import warn
 from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Failed, Options, as_json, print_warnings, show
 from hexhub.cli.framework.targets import HUB_WIDE
@@ -74,7 +75,7 @@ def apply(
     --prune can delete it.
     """
     try:
-        read = [file for each in files for file in hub_config_files.read(each)]
+        read = [file for each in files for file in hub_config_files.read(each, warn)]
     except Malformed as error:
         raise Failed(
             str(error),

@@ -81,6 +81,8 @@ def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
     config = node.own_config
+    for warning in config.warnings:
+        yield Finding("settings", "note", *warning.rsplit(": ", 1))
     if config.docs_host and config.docs_host.lower() == urlsplit(config.url).netloc.lower():
         problem = "DOCS_HOST is the hub's own host, which then serves only documentation"
         yield Finding("settings", "note", problem, "unset it, or use another host name")

@@ -74,7 +74,7 @@ def _day(moment: str | None) -> str:
 @click.option("--keep", type=int, default=20, show_default=True, help="Newest releases to keep.")
 @click.option(
     "--keep-days",
-    type=Duration("d"),
+    type=Duration("d", deletes=True),
     default=90,
     show_default=True,
     help="Days to keep each release, or a duration such as 2w.",

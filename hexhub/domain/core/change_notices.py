@@ -26,6 +26,7 @@ RECORDS_MAX = 200
 class NoticeKind(Enum):
     """The subject of a notice."""
 
+    AMBIGUOUS_NUMBER = auto()
     APPROVAL_LOCKOUT = auto()
     BROADER_PUBLISHER = auto()
     CANCELED_INVITATION = auto()

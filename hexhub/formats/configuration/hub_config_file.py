@@ -14,6 +14,7 @@ import msgspec
 from msgspec import inspect
 
 from hexhub.errors import Malformed
+from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.rule_names import REASON_SEPARATOR, normalize_age
 from hexhub.formats.configuration.sizes import describe_size, parse_size
@@ -47,6 +48,7 @@ Winner = Annotated[str, _one_of("own", "upstream")]
 Level = Annotated[str, _one_of("warn", "fatal")]
 RuleCheck = Callable[[str], str | None]
 """Returns the validation error for a rule, or None."""
+Warn = Callable[[str], object]
 
 
 class InvalidRule(Malformed):
@@ -215,7 +217,13 @@ class HubFile(Part, kw_only=True):
     notice: Notice | None = None
 
 
-def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = None) -> HubFile:
+def read(
+    text: str,
+    *,
+    secrets: bool = False,
+    check_rule: RuleCheck | None = None,
+    warn: Warn | None = None,
+) -> HubFile:
     """Parse hub.yaml. Raises Malformed with the line number.
 
     `secrets` permits literal secret values, which only API requests may contain.
@@ -224,15 +232,19 @@ def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = Non
         raise Malformed(f"more than {DIRECTIVES_MAX} %TAG directives")
     found: list[HubFile] = []
     errors: list[Malformed] = []
+    warnings: list[str] = []
     for each in _without_tabs(text.removeprefix("\ufeff")):
         try:
-            found.append(_read(each, _Reader(secrets, check_rule)))
+            found.append(_read(each, _Reader(secrets, check_rule, warnings.append)))
         except Malformed as error:
             errors.append(error)
     if not found:
         raise errors[0]
     if any(each != found[0] for each in found):
         raise Malformed("the indentation mixes tabs and spaces and is ambiguous: use spaces")
+    if warn is not None:
+        for warning in dict.fromkeys(warnings):
+            warn(warning)
     return found[0]
 
 
@@ -284,7 +296,8 @@ def to_yaml(file: HubFile) -> str:
 class _Reader:
     """Converts YAML nodes to values of their declared types."""
 
-    def __init__(self, secrets: bool, check_rule: RuleCheck | None) -> None:
+    def __init__(self, secrets: bool, check_rule: RuleCheck | None, warn: Warn) -> None:
+        self._warn = warn
         self._secrets = secrets
         self._check_rule = check_rule
         self._nodes = self._characters = 0
@@ -306,6 +319,12 @@ class _Reader:
             kind = _select_union_member(node, kind)
         if isinstance(kind, inspect.Metadata):
             return _choice(node, (kind.extra_json_schema or {})["enum"])
+        if isinstance(kind, inspect.IntType) and (
+            problem := digit_groups.find_problem(_text(node, kind))
+        ):
+            if key in Retention.__struct_fields__:  # the lower number would delete releases
+                raise _error(node, problem)
+            self._warn(str(_error(node, problem)))
         readers: dict[type[Any], Callable[[Any, Any], Any]] = {
             inspect.StructType: self._struct,
             inspect.DictType: self._dict,

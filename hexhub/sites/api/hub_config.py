@@ -10,6 +10,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.domain.accounts import permissions
+from hexhub.domain.core import change_notices
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Invalid, Malformed, Outdated
@@ -52,7 +53,9 @@ async def put(call: Call) -> StreamResponse:
     otp.check_write(call)
     parameters.reject_near_misses(call, "prune")
     prune, plan = parameters.flag(call, "prune"), parameters.dry_run(call)
-    file = await asyncio.to_thread(_file, await bodies.read_file(call, SIZE_MAX))
+    warnings: list[str] = []
+    file = await asyncio.to_thread(_file, await bodies.read_file(call, SIZE_MAX), warnings.append)
+    change_notices.warn(change_notices.NoticeKind.AMBIGUOUS_NUMBER, *warnings)
     changes, version = await apply(
         call.hub,
         replace(call.origin, operator=True),
@@ -78,9 +81,11 @@ def _require_unchanged(tags: str, view: View) -> None:
         raise Outdated("the configuration has changed since the plan was created; plan again")
 
 
-def _file(data: bytes) -> HubFile:
+def _file(data: bytes, warn: hub_config_file.Warn) -> HubFile:
     """Parse a configuration file in YAML or JSON."""
     try:
-        return hub_config_file.read(text_file.decode(data), secrets=True, check_rule=rule_problem)
+        return hub_config_file.read(
+            text_file.decode(data), secrets=True, check_rule=rule_problem, warn=warn
+        )
     except Malformed as error:
         raise Invalid({"file": str(error)}) from None

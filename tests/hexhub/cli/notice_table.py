@@ -360,6 +360,11 @@ ROWS = [
         given=TRUSTED_ONLY,
     ),
     Row(
+        Kind.AMBIGUOUS_NUMBER,
+        "warning: 10.000 means 10, not 10000: write it without a period",
+        [("form", "/admin/repositories/quota", {"repository": "acme", "mebibytes": "10.000"})],
+    ),
+    Row(
         Kind.EXHAUSTED_QUOTA,
         "warning: acme has already used up this quota. New releases will be rejected.",
         [

@@ -34,6 +34,7 @@ async def put(call: Call) -> dict[str, str]:
         return form_errors.field_messages(error.errors, bytes="mebibytes")
     except NotFound:
         return {"repository": NO_REPOSITORY}
+    form_errors.warn_of_digit_groups(form_text(call, "mebibytes"))
     return {}
 
 

@@ -9,7 +9,9 @@ import re
 from collections.abc import Mapping
 from types import MappingProxyType
 
+from hexhub.domain.core import change_notices
 from hexhub.errors import Errors
+from hexhub.formats.configuration import digit_groups
 
 NONE: Mapping[str, str] = MappingProxyType({})
 
@@ -79,3 +81,9 @@ def format_error(message: str | Errors, field: str = "") -> str:
 
 
 FILTERS = {"sentence": format_error}
+
+
+def warn_of_digit_groups(*typed: str) -> None:
+    """Warn about the saved numbers in which a period is probably a thousands separator."""
+    problems = filter(None, map(digit_groups.find_problem, typed))
+    change_notices.warn(change_notices.NoticeKind.AMBIGUOUS_NUMBER, *problems)

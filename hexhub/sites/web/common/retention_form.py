@@ -7,6 +7,7 @@ from typing import Any
 from cluster import View
 from hexhub.domain.lifecycle import retention
 from hexhub.errors import Invalid
+from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
@@ -55,6 +56,8 @@ async def submit(call: Call, repository: str, package: str = "") -> dict[str, An
     with store.view() as view:
         retention.require_manager(view, call.origin, repository, package)
         saved = template_context(view, repository, package)["retention"]
+    if problem := digit_groups.find_problem(form_text(call, "keep_days")):
+        return {"retention_errors": {"keep_days": problem}}
     days = parse_duration(form_text(call, "keep_days"), "d", bare="d")
     given = {"keep": _number(form_text(call, "keep")), "only": form_text(call, "only")}
     try:

@@ -1,0 +1,13 @@
+"""Detects a period that is probably a thousands separator, which every parser reads as a decimal."""
+
+import re
+
+
+def find_problem(text: str) -> str | None:
+    """Explain a value such as `1.000` or `10.000d`. `1.125G` is an ordinary fraction."""
+    found = re.fullmatch(r"([1-9]\d{0,2})\.(\d{3}$|000) ?[A-Za-z]{0,3}", text)
+    if found is None:
+        return None
+    whole, decimals = found.groups()
+    read = f"{whole}.{decimals}".rstrip("0").rstrip(".")
+    return f"{text} means {read}, not {whole}{decimals}: write it without a period"
