@@ -108,16 +108,22 @@ def is_private_only(quota: Quota | None) -> bool:
     return quota is not None and (quota.repository, quota.packages) == (PUBLIC, 0)
 
 
-def check_limits(quota: Quota, *, size: int, new_package: bool) -> None:
-    """Like `check`, for a given quota row."""
-    repository = quota.repository
-    if new_package and is_private_only(quota):
+def require_new_packages(quota: Quota | None) -> None:
+    """Raise Invalid if this quota refuses every new public package."""
+    if is_private_only(quota):
         raise Invalid(
             {
                 "quota": "this hub accepts only private packages; publish to an organization, as "
                 "with `--organization NAME`, or ask an administrator to raise the quota of hexpm"
             }
         )
+
+
+def check_limits(quota: Quota, *, size: int, new_package: bool) -> None:
+    """Like `check`, for a given quota row."""
+    repository = quota.repository
+    if new_package:
+        require_new_packages(quota)
     if new_package and quota.packages is not None and quota.used_packages >= quota.packages:
         raise Invalid(
             {

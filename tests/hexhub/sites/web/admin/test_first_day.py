@@ -12,7 +12,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import Quota
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.packages import docs, package
+from tests.hexhub.packages import crafted, docs, metadata, package
 from tests.support.polling import eventually
 
 PASSWORD = "a good password"
@@ -92,7 +92,9 @@ async def test_a_button_turns_off_public_publishing(hub, mara, page):
 
     assert (button in shown.text, button in (await root.get(page)).text) == (True, False)
     assert "--organization NAME" in (await mara.publish(package("oak"))).value["errors"]["quota"]
-    assert (await mara.publish(package("oak"), repository="acme")).status == 201
+    proprietary = crafted(metadata("oak", licenses=["Proprietary"]))
+    assert list((await mara.publish(proprietary)).errors) == ["quota"]
+    assert (await mara.publish(proprietary, repository="acme")).status == 201
     with hub.hub.store.view() as view:
         assert view.get(Quota, "hexpm").bytes == 123_456
 
