@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.auth import keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration import key_presets
@@ -48,6 +48,7 @@ class GeneratedKey:
     secret: str
     preset: str
     expires_at: datetime | None
+    is_personal: bool
 
 
 @routes.get("/setup", allow=pages.READER)
@@ -93,10 +94,13 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
     if key is None:
         covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
         organization = None if repository == PUBLIC or covers_all else repository
+        owner = f"user:{require_session(call)[0].username}"
+        if organization and form_text(call, "place") == "ci" and _administers(call, organization):
+            owner = f"org:{organization}"  # jobs must keep working after this user leaves
         key = await hub.store.transact(
             keys.create,
             call.origin,
-            f"user:{require_session(call)[0].username}",
+            owner,
             f"setup {call.now:%Y-%m-%d %H:%M:%S}",
             api_key_forms.confirmed(
                 call, api_key_forms.preset_permissions(call, preset, organization)
@@ -105,7 +109,12 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
             hub.secret_hash(secret),
             call.now,
         )
-    return GeneratedKey(key.name, secret, preset, key.revoke_at)
+    return GeneratedKey(key.name, secret, preset, key.revoke_at, key.owner.startswith("user:"))
+
+
+def _administers(call: Call, organization: str) -> bool:
+    with call.hub.store.view() as view:
+        return permissions.has_role(view, call.actor, organization, "admin")
 
 
 def _presets(hub: Hub, repository: str) -> tuple[str, ...]:

@@ -16,7 +16,7 @@ PROFILE_NOTE = (
     "It sets up this machine, and makes the project use the hub. "
     "Your other projects and your hex.pm sign-in are not affected."
 )
-UNDO_NOTE = "Run this in a project to also list the lines that the setup added to it."
+UNDO_NOTE = "Run this in each project to also list the lines that the setup added to it."
 SELECTOR_NOTE = "The setup command offers to add these lines. Commit them."
 OPTIONS_NOTE = (
     "Add these to the project function, only together with the selector. "
@@ -177,7 +177,7 @@ def _key_note(target: Target, note: str) -> str:
     if not target.needs_key:
         return ""
     if target.other_organizations:
-        return f"{note} The key must read all these organizations. For an organization key, select that organization in the sidebar."
+        return f"{note} An organization key reads only its own packages, so select one organization in the sidebar."
     return note
 
 
@@ -222,7 +222,7 @@ def _ci(target: Target, tool: str) -> Step:
         target,
         f"{tool}-ci",
         "Run at the start of each job",
-        _key_note(target, "Store an API key of the fetch preset as the secret HUB_KEY."),
+        _key_note(target, "Store an organization key of the fetch preset as the secret HUB_KEY."),
         "Outside GitHub Actions, repeat the env.sh line in each step that starts a new shell."
         if _uses_profile(target, tool)
         else "",

@@ -174,3 +174,18 @@ async def test_a_publish_key_requires_reauthentication_in_every_form(node, brows
     for page, action in forms:
         sent = await browser.submit(page, action, name="ci", key="ci", preset="publish")
         assert sent.location.startswith("/login/confirm?"), action
+
+
+@pytest.mark.extended
+async def test_the_setup_page_gives_ci_an_organization_key_or_calls_the_key_personal(node, browser):
+    await node.hub.user("nora", password=PASSWORD)
+    await node("org", "member", "add", "acme", "nora", "--role", "write")
+    await (member := Browser(node.hub)).sign_in("nora", PASSWORD)
+    for who, place, owner in (
+        (browser, "ci", "org:acme"),
+        (browser, "laptop", "user:mara"),
+        (member, "ci", "user:nora"),
+    ):
+        text = (await who.send(*SETUP, preset="fetch", place=place)).text
+        assert key_in(node, text).owner == owner
+        assert ("your personal key" in text) == owner.startswith("user:")
