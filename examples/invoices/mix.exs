@@ -7,7 +7,7 @@ defmodule Invoices.MixProject do
       version: "1.0.0",
       elixir: "~> 1.14",
       description: "Calculates invoice totals and file names.",
-      package: [organization: "acme", licenses: ["Apache-2.0"], links: %{}],
+      package: [organization: "acme", licenses: ["Proprietary"], links: %{}],
       deps: [{:slugs, "~> 1.0"}]
     ]
   end

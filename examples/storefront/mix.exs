@@ -7,7 +7,7 @@ defmodule Storefront.MixProject do
       version: "0.1.0",
       elixir: "~> 1.14",
       description: "Checks out a shopping cart.",
-      package: [organization: "acme", licenses: ["Apache-2.0"], links: %{}],
+      package: [organization: "acme", licenses: ["Proprietary"], links: %{}],
       deps: [{:invoices, "~> 1.0", repo: "acme"}]
     ]
   end

@@ -209,7 +209,7 @@ def mcp_stdio(target: Target) -> str:
 def organization_key(target: Target) -> str:
     """The command that creates an organization's read-only key for CI."""
     name = target.repository
-    return f"hexhub key create ci --org {name} --permission repository:{name}"
+    return f"hexhub key create ci --org {name} --preset fetch"
 
 
 def backup(_target: Target) -> str:

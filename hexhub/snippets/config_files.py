@@ -64,7 +64,7 @@ aliases: [
 def mix_package(target: Target) -> str:
     """The project option that makes every release private, even without `--organization`."""
     return (
-        f'package: [organization: "{target.repository}", licenses: ["Apache-2.0"], links: %{{}}],'
+        f'package: [organization: "{target.repository}", licenses: ["Proprietary"], links: %{{}}],'
     )
 
 

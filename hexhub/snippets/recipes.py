@@ -69,7 +69,11 @@ def _with_profile(target: Target, fetch: str, fetch_in_image: Sequence[str]) -> 
         fetch = f"{saved} run {fetch}"
     return Recipe(
         laptop=[laptop_profile(target)],
-        undo=[f"{saved} undo"],
+        undo=[  # the first project's undo deletes the profile's copy
+            f"script={_profile(target)}/hexhub-setup",
+            f'[ -f "$script" ] || {{ script=$(mktemp); curl -fsS -o "$script" {target.url}/hexhub-setup; }}',
+            'escript "$script" undo',
+        ],
         project=[fetch],
         job=[*machine_profile(target), fetch],
         configure=machine_profile(target, " --no-install"),

@@ -82,6 +82,8 @@ def test_the_setup_can_be_repeated_and_undone_without_changing_personal_files(wo
         laptop.run(world.block("mix, Laptop, Undo"))
     assert (laptop.profile.exists(), laptop.personal_files()) == (False, personal)
     assert world.accepts(first_key)
+    without_script = laptop.run(world.block("mix, Laptop, Undo"))  # as in a second project
+    assert ("config/config.exs" in without_script, "deps.unlock" in without_script) == (True, True)
     laptop.assert_stops()
     laptop.run("HUB_PROFILE=off mix loadconfig && HUB_PROFILE=off rebar3 version")
     laptop.enter("client").assert_uses(SECOND)

@@ -245,7 +245,12 @@ logout(Dir) ->
 undo(Dir) ->
     Remaining = [["\n", describe_undo()] || Dir == default_directory()],
     %% After the first project, the profile is already deleted.
-    Profile = try require_profile(Dir) catch throw:{failed, Message} -> fail("~ts~ts", [Message, Remaining]) end,
+    case Remaining /= [] andalso not is_profile(Dir) of
+        true -> print("This machine has no profile in ~ts.~ts", [Dir, Remaining]);
+        false -> undo(Dir, require_profile(Dir), Remaining)
+    end.
+
+undo(Dir, Profile, Remaining) ->
     SignIn = stored_sign_in(Dir),
     remove_rebar3_authorities(Dir, Profile),
     delete_profile(Dir, Profile),

@@ -52,7 +52,9 @@ describe_undo() ->
     try
         [_ | _] = Selecting = [Project || Project <- projects(), has_selector(Project)],
         format("This project still selects the hub, so its builds will stop. If your team no longer uses the hub, remove:~n~ts~n~n"
-               "Also remove any other dependencies and options that name its organizations.",
+               "Also remove any other dependencies and options that name its organizations. Then run~n"
+               "mix deps.unlock --unused, or rebar3 unlock with their names. For another project, run the~n"
+               "undo commands of " ?PUBLIC_URL "/setup there.",
                [describe_removal(Selecting, [["# ", purpose(package), "\\.(?:\\s+organization: \"\\w+\",?)?"],
                                              "^\\{hex, \\[\\{repos, \\[(?:#\\{name => <<\"hexpm:\\w+\">>\\}(?:, )?)+\\]\\}\\]\\}\\."])])
     catch
