@@ -42,6 +42,15 @@ async def test_a_placeholder_is_presented_as_documentation(hub, mara):
             True,
             False,
         )
+    page = (await Browser(hub).get("/packages/shop")).text
+    assert [
+        each for each in ("show=dependencies", "show=advisories", "Tarball") if each in page
+    ] == []
+
+
+async def test_the_guide_has_this_hubs_url(hub):
+    guide = (await Browser(hub).get("/help/manual/application-docs")).text
+    assert (f"{hub.hub.url}/api" in guide, "https://hub.example.com" in guide) == (True, False)
 
 
 @pytest.mark.parametrize("end", ["sweep", "removal"])

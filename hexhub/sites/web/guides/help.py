@@ -67,7 +67,7 @@ async def _page(call: Call, name: str) -> StreamResponse:
     if topic is None:
         raise NotFound
     allow_public = name != PRIVATE_PAGE
-    filled = hub_snippets.fill(call, topic, allow_public=allow_public)
+    filled = hub_snippets.fill(call, name, topic, allow_public=allow_public)
     return pages.page(
         "guides/manual.html",
         manual_query="",

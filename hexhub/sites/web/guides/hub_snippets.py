@@ -23,6 +23,9 @@ PRIVATE_ONLY = frozenset(
     | {name for name in snippets.CATALOG if name.startswith("plain-")}
 )
 """Snippets that have no variant for the public repository."""
+EXAMPLE_URL = "https://hub.example.com"
+PAGES_WITH_RECIPES = frozenset({"application-docs", "vulnerability-gate", "reference/clients"})
+"""On these pages, every example URL means the reader's hub, also outside a snippet."""
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
 NOT_NEEDED = "Public packages on this hub need no API key, so you can skip this step."
 KEY_REQUIRED = (
@@ -42,7 +45,7 @@ class FilledPage:
     repository: str = ""
 
 
-def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
+def fill(call: Call, name: str, page: Page, *, allow_public: bool) -> FilledPage:
     """Render the snippets. Raises NotFound if the reader cannot see the selected repository.
 
     Without `allow_public`, a request for the public repository selects the reader's organization.
@@ -61,12 +64,15 @@ def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
         return organization if block.name in PRIVATE_ONLY else selected
 
     @cache
-    def target(name: str) -> snippets.Target:
-        others = setup.other_organizations(call, name) if name != PUBLIC else []
-        return setup_snippets.target_of(call.hub, name, others)
+    def target(chosen: str) -> snippets.Target:
+        others = setup.other_organizations(call, chosen) if chosen != PUBLIC else []
+        return setup_snippets.target_of(call.hub, chosen, others)
 
+    url = call.hub.url if name in PAGES_WITH_RECIPES else EXAMPLE_URL
     parts = [
-        _step(part, target(repository(part))) if isinstance(part, SnippetBlock) else part
+        _step(part, target(repository(part)))
+        if isinstance(part, SnippetBlock)
+        else part.replace(EXAMPLE_URL, url)
         for part in page.parts
     ]
     return FilledPage(parts, selected)
