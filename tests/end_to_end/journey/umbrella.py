@@ -105,7 +105,10 @@ def deploy_with_a_buildpack(hub, laptop, key):
     projects.write(dyno.directory, files | {"hub-setup.sh": script, "config/config.exs": selector})
     dyno.environment["HEX_HOME"] = str(dyno.directory / ".hex")
     dyno.run(f"HEX_MIRROR={hub.url} mix local.hex --force")
-    dyno.run(f"{config}$hook_pre_fetch_dependencies\nmix deps.get --only prod\nmix compile")
+    dyno.run(f"{config}$hook_pre_fetch_dependencies\nmix deps.get --only prod")
+    # Both Elixir buildpacks copy these files after the fetch, and stop if that fails.
+    dyno.run('mkdir -p ~/.hex && cp -R "$HEX_HOME"/* ~/.hex')
+    dyno.run("mix compile")
     start = yaml.safe_load(procfile)["web"].replace("phx.server", "run -e 'IO.puts(Web.answer())'")
     assert dyno.run(f"rm -r ~/.hexhub && {start}").split()[-1] == "42"
 
