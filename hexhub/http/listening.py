@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 
 from hexhub.errors import CannotStart
@@ -78,5 +79,8 @@ def bind(host: str, port: int) -> socket.socket:
         sock.bind(address)
     except OSError as error:
         sock.close()
-        raise CannotStart(f"cannot listen on {host}, port {port}: {error.strerror}") from None
+        problem = f"cannot listen on {host}, port {port}: {error.strerror}"
+        if error.errno == errno.EADDRINUSE:  # the default port is also Phoenix's
+            problem += ". Stop the program that uses it, or set HEXHUB_PORT to a free port"
+        raise CannotStart(problem) from None
     return sock

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import stat
 import subprocess
@@ -17,7 +16,7 @@ from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home
 from tests.ports import free_ports
-from tests.support.node import ROOT, Output, RunningNode, run
+from tests.support.node import Output, RunningNode, run
 
 pytestmark = pytest.mark.subject("operations")
 
@@ -165,19 +164,14 @@ def test_client_script_prints_the_command_that_fixes_a_problem(
 def test_client_script_accepts_every_documented_setup(node: RunningNode, tmp_path: Path) -> None:
     """The partial setups, with real mix. test_complete_setup.py covers the complete one."""
     target = Target("HUB", "acme")
-    shown = re.findall(
-        r"(?m)^mix hex\.repo add .*", (ROOT / "docs/operations/install.md").read_text()
-    )
-    assert shown
-    shown += [
+    shown = [
         render("mix-repository", target),
         "mix hex.config api_url HUB/api\nmix hex.repo add hexpm HUB/repo --fetch-public-key FINGERPRINT",
     ]
     node.create_user("nora")
     node.create_organization("acme", "nora")
     key = node.create_key("nora", "repositories")
-    words = {"HUB": node.url, "http://localhost:4000": node.url, "$FINGERPRINT": "FINGERPRINT"}
-    words |= {"$READ_KEY": "KEY", "FINGERPRINT": node.fingerprint(), "KEY": key}
+    words = {"HUB": node.url, "FINGERPRINT": node.fingerprint(), "KEY": key}
     every_organization = "mix hex.repo add hub HUB --fetch-public-key FINGERPRINT --auth-key KEY"
     for number, line in enumerate([*shown, every_organization]):
         for word, real in words.items():

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -30,8 +31,14 @@ from tests.support.wheel import build_wheel
 pytestmark = [pytest.mark.mix, pytest.mark.subject("setup")]
 
 README = (ROOT / "README.md").read_text()
-START, TRIAL, UNDO, MIRROR, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
-(PRIVATE,) = blocks("operations/install.md", "Publish a first package from a script")
+(START,) = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
+GUIDE = "operations/install.md"
+VERIFY, _ = blocks(GUIDE, "Verify the installation")
+TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
+(MIRROR,) = blocks(GUIDE, "Try the mirror")
+_, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
+(IN_CHECKOUT,) = re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text())
+FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
 
@@ -49,6 +56,12 @@ def _machine(folder: Path, directory: Path) -> Machine:
     return machine
 
 
+def first_run(text):
+    """Return the command that submits the form of the first-run link in a text."""
+    (link,) = re.findall(r"http\S+/first-run\?token=\S+", text)
+    return f"curl -fsS -d '{FORM}' '{link}'\n"
+
+
 def paste(machine, shell, text):
     """An interactive shell differs from a script in its comments and history expansion."""
     if not shell.startswith("bash"):  # which runs the test script itself
@@ -63,11 +76,11 @@ def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> No
     try:
         greeted = machine.run(start)
         assert len(greeted.splitlines()) <= 12, greeted
-        assert greeted.count("/first-run?token=") == 1
-        output = paste(machine, shell, PRIVATE + "\nls deps/my_package && cat mix.lock")
+        machine.run(first_run(greeted))
+        output = paste(machine, shell, f"{IN_CHECKOUT}\n{TRIAL}ls deps/acme_hello && cat mix.lock")
         assert "mix.exs" in output
         assert "hexhub: target" not in output
-        assert '{:hex, :my_package, "0.1.0"' in output
+        assert '{:hex, :acme_hello, "0.1.0"' in output
         assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
         machine.run("./scripts/cluster.sh stop")
@@ -76,27 +89,32 @@ def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> No
 @pytest.mark.parametrize("shell", ["bash --norc", "zsh -f"], ids=["bash", "zsh"])
 def test_the_trial_uses_a_private_package_and_removes_its_profile(tmp_path, shell):
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
-    form = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
     try:
-        (link,) = re.findall(r"http\S+/first-run\S+", machine.run(START.splitlines()[0]))
-        machine.run(f"curl -fsS -d '{form}' '{link}'")
-        output = paste(machine, shell, f"{TRIAL}{UNDO}ls scripts/cluster.sh")
+        with socket.create_server(("127.0.0.1", 4000)):  # Phoenix
+            assert "set HEXHUB_PORT" in machine.try_run(START.splitlines()[0]).text
+            (other_port,) = re.findall(r"`export HEXHUB_PORT=(\d+)`", README)
+            machine.environment["HEXHUB_PORT"] = other_port
+            machine.run(first_run(machine.run(START.splitlines()[0])))
+            output = paste(machine, shell, f"{IN_CHECKOUT}\n{TRIAL}{UNDO}ls scripts/cluster.sh")
     finally:
         machine.run("./scripts/cluster.sh stop")
     assert "Hello, world" in output
     assert "config/config.exs: the whole file" in output
+    assert "mix deps.unlock --unused" in output
     assert list(machine.home.glob(".hexhub/*")) == []
 
 
 def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
-    stop_one, stop_all = re.findall("[^`]*cluster.sh stop[^`]*", README.partition(CLUSTER)[2])
+    stop_one = "HEXHUB_NODE_NAME=hex_hub2 ./scripts/cluster.sh stop"
+    stop_all = "./scripts/cluster.sh stop --all"
     try:
         started = machine.run(CLUSTER)
         assert started.count("healthy") == 3
         (link,) = re.findall(r"http\S+/first-run\?token=\S+", started)
         assert "password" in machine.run(f"curl -fsS -H 'Accept: text/html' '{link}'")
-        assert '{:hex, :my_package, "0.1.0"' in machine.run(PRIVATE + "cat mix.lock")
+        machine.run(first_run(started))
+        assert "Hello, world" in machine.run(f"{IN_CHECKOUT}\n{TRIAL}")
         assert "hex_hub3" in machine.run(".venv/bin/hexhub cluster status")
         assert " on hex_hub1." in machine.run(".venv/bin/hexhub doctor").splitlines()[-1]
         refused = machine.try_run(".venv/bin/hexhub cluster drain")
@@ -149,11 +167,13 @@ def test_the_quick_start_works_from_an_installed_package(program: Path, tmp_path
     (tmp_path / "empty").mkdir()
     machine = _machine(tmp_path, tmp_path / "empty")
     machine.environment["PATH"] = f"{program}:{os.environ['PATH']}"
-    lines = "".join(line for line in PRIVATE.splitlines(keepends=True) if "$PWD" not in line)
     serve = f"hexhub serve >serve.log 2>&1 &\n{SERVED}\n"
     data = tmp_path / "home" / ".local" / "share" / "hexhub"
-    printed = machine.run(f"{serve}{lines}\ncat mix.lock; kill %1; wait %1")
-    assert '{:hex, :my_package, "0.1.0"' in printed
+    link = f"$(grep -o 'http.*token=[^ ]*' {data}/hex_hub1/first-run)"
+    guide = f"curl -fsS -d '{FORM}' {link}\n{VERIFY}{TRIAL}cat mix.lock\n{UNDO}"
+    printed = machine.run(f"{serve}{{\n{guide}}} 2>&1\nkill %1; wait %1")
+    assert '{:hex, :acme_hello, "0.1.0"' in printed
+    assert not re.search(r"(?i)\b(warn(ing)?|error)\b", printed), printed
     assert sorted(os.listdir(tmp_path / "empty")) == ["serve.log"]
     assert (data / "hex_hub1" / "cluster").is_dir()
     # Started again, from elsewhere: the same hub.

@@ -200,6 +200,7 @@ operations/docker:
 operations/install:
   customize-the-unit: reference/install#customize-the-unit
   environment-file: reference/install#environment-file
+  publish-a-first-package-from-a-script: operations/install#publish-and-fetch-a-private-package
   schema-and-upgrade-checks: reference/upgrade-notes#schema-and-upgrade-checks
   systemd: reference/install#systemd
   worker-processes: reference/install#worker-processes
