@@ -63,6 +63,8 @@ def test_the_production_page_installs_a_hub_with_backups(hub):
     assert "acme" in drill
     assert "0 damaged" in drill
     assert "none are scheduled" not in doctor
+    printed = "".join([hub.installed.stdout, hub.installed.stderr, *hub.reports])
+    assert not re.search(r"(?i)\b(warn(ing)?|error)\b", printed), printed
     assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
     hub.run("until ls /var/backups/hexhub/manifests/hexhub-*Z.json; do sleep 0.2; done")
     verify = "hexhub backup verify /var/backups/hexhub --passphrase-file /etc/hexhub/passphrase"

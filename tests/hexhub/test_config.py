@@ -525,7 +525,7 @@ def test_the_first_administrator_comes_with_a_password_from_a_file(tmp_path: Pat
 
 def test_every_setting_has_a_description_and_a_default() -> None:
     settings = describe(configured())
-    assert len(settings) == len(fields(Config)) - 4  # all but checkout, home, sources and files
+    assert len(settings) == len(fields(Config)) - 5  # checkout, home, sources, files and warnings
     assert len({setting.name for setting in settings}) == len(settings)
     for setting in settings:
         assert setting.meaning

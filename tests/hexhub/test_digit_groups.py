@@ -40,7 +40,7 @@ async def test_commands_and_forms_refuse_a_retention_and_warn_of_other_values(tm
         refused = await node("retention", "set", "acme", "--keep-days", "1.000")
         assert (refused.code, PROBLEM in refused.err) == (2, True)
         await browser.sign_in("mara", PASSWORD)
-        form = ("/orgs/acme?show=publishing", "/orgs/acme/publishing/retention")
+        form = ("/orgs/acme/publishing", "/orgs/acme/publishing/retention")
         assert PROBLEM in (await browser.send(*form, keep_days="1.000", act="save")).text
         with hub.hub.store.view() as view:
             assert list(view.scan(Retention)) == []

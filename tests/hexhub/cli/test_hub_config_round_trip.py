@@ -56,6 +56,7 @@ rules license allow GPL-3.0 --package mongo_*
 rules retired
 rules cooldown 36h --package phoenix*
 rules advisory high
+rules allow cowlib --despite CVE-2026-1 --reason 'No fix' --expires 2999-01-01
 package reserve acme_*
 package allow acme/jason --wins upstream
 package allow hexpm/plug --wins own
