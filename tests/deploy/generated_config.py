@@ -30,7 +30,7 @@ def proxy_file(program, ports):
     if program != "traefik":
         nodes = (f"--node=127.0.0.1:{port}" for port in ports)
         return generated(program.removeprefix("newest-"), *nodes)
-    text = traefik_blocks()[0].replace("hex.example.com", "127.0.0.1")
+    text = traefik_blocks()[0].replace("hub.example.com", "127.0.0.1")
     for number, port in enumerate(ports, start=1):
         text = text.replace(f"10.0.0.{number}:4000", f"127.0.0.1:{port}")
     return text
