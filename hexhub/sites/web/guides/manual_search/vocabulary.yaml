@@ -294,7 +294,7 @@ topics:
     overview, introduction, glossary, terminology, architecture, diagram, difference, organization,
     repository, repository URL, public packages, public or private, visibility, merged repository,
     fetch key, publish key, fingerprint, public key, signed packages, external database,
-    compared with hex.pm
+    compared with hex.pm, selector, profile, definition, meaning
   reference/configuration: >-
     settings, environment variables, config file, hexhub.toml, port, listen address, bind, reload,
     anonymous access, maximum package size, logo, branding, site name, theme, host name, base URL,
@@ -303,6 +303,14 @@ topics:
   configuration-as-code: >-
     declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
     drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
+  package-rules#exempt-one-advisory-that-has-no-fix: >-
+    ignore CVE, unfixable advisory, no patch, temporary exception, every version blocked, waiver
+  package-rules#block-a-vulnerable-release: >-
+    downgrade, mix deps.update older version, HEX_COOLDOWN
+  clients#check-sign-out-or-undo-the-setup: >-
+    remove the profile, remove configuration from a laptop, clean up my machine, reset client
+  operations/production#turn-off-public-publishing: >-
+    private packages only, prevent public packages, public by accident
   package-rules#dependency-policies: organization policy, client-side policy
   developers: >-
     getting started, quick start, fetch a private package, install a package, add a dependency,
@@ -319,9 +327,12 @@ topics:
   webhooks#feeds-and-badges: >-
     RSS, Atom, subscribe, follow a package, README badge, version badge, shields
   plain-setup: without the script, no setup script, without a profile, manual setup, publish guard
+  concepts#profile-or-plain-setup: which setup, choose a setup, commit nothing, without committing
   gleam: >-
     gleam publish, gleam.toml, manifest.toml, Git dependency, Gleam errors, upload tarball with curl
-  application-docs: placeholder release, umbrella docs, docs on every merge
+  application-docs: >-
+    placeholder release, umbrella docs, docs on every merge, ExDoc for an application, app docs,
+    Phoenix application docs, host docs without a package, not a library, internal documentation
   hosted-docs: >-
     docs, HexDocs, ExDoc, private docs, read docs, docs URL, share docs, docs missing, host docs,
     view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc
@@ -515,6 +526,7 @@ topics:
     publish a package, first package, new version, mix hex.publish, retire, mix hex.retire, revert,
     delete release, replace, overwrite, prerelease, version number, publish docs, update docs,
     docs missing, owner, add maintainer, transfer package, mix hex.owner, package metadata,
+    proprietary license, closed source, license of a private package,
     publishing failed, invalid API key, 422 validation error, too large, semantic versioning,
     SemVer, mix hex.build, publish, published to hex.pm by accident, version already exists,
     exclude files, remove owner, remove docs, make a package private, publish from CI, HEX_API_KEY,

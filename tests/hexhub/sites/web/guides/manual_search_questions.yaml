@@ -1,5 +1,5 @@
-# Questions and the pages that answer them. A model wrote them without reading the manual, and the
-# pages are model-labelled. The search was tuned on these, so they only detect regressions.
+# Questions and the pages that answer them. A model wrote them, and the pages are model-labelled.
+# The search was tuned on these, so they only detect regressions.
 "413 Request Entity Too Large nginx": [reference/configuration, developers, operations/kubernetes, operations/load-balancers, operations/reverse-proxy]
 "are packages and backups encrypted at rest": [reference/limitations, operations/backup]
 "how do I add a coworker as a maintainer of my pacakge": [publishing]
@@ -81,3 +81,23 @@
 "Can it host npm or Python packages too?": [reference/limitations]
 "Why does mix keep fetching from hex.pm after I added the repo?": [clients, developers]
 "retention policy": [retention]
+"port 4000 is already taken by my phoenix server": [operations/install]
+"we are behind zscaler and the hub cannot reach hex.pm, certificate verify failed": [operations/reverse-proxy, reference/reverse-proxy]
+"how do I ignore a single CVE that has no patch yet": [package-rules, vulnerability-gate, reference/package-rules]
+"CI broke with 401 after a colleague left the company": [clients, api-keys, offboarding, developers]
+"what license should I put on closed source code": [publishing]
+"host exdoc for our phoenix app that is not a library": [application-docs]
+"what is a selector": [concepts, developers]
+"I don't want to commit anything to my repo to use the hub": [plain-setup, concepts]
+"heroku build cannot fetch private deps": [reference/clients]
+"mix deps.update went to an older version": [package-rules]
+"how do I remove the hub config from my machine": [clients, plain-setup]
+"stop people from publishing public packages by accident": [operations/production, publishing]
+"how much RAM does the server need": [reference/performance, operations/install]
+"automatically clean up old dev builds": [retention]
+"send a new teammate an invite link": [organizations, operations/production]
+"which version fixes the finding in the lock file check": [vulnerability-gate, reference/vulnerability-gate]
+"I forgot the admin password": [accounts, reference/accounts]
+"does it run on windows or a mac": [operations/install, reference/install]
+"wait a week before new upstream versions can be installed": [package-rules]
+"who downloaded our package last month": [download-history]
