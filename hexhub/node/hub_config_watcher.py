@@ -77,7 +77,7 @@ class _Watcher:
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:
     """Return the parsed files and their digest, which is empty if there is nothing to apply."""
     try:
-        files, content = await asyncio.to_thread(hub_config_files.read_with_content, path)
+        files, content = await asyncio.to_thread(hub_config_files.read_with_content, path, _warn)
     except Malformed as error:
         _set_state(hub, str(error), "bad")
         return [], ""
@@ -134,8 +134,12 @@ async def apply_if_needed(
     )
     for change in changes:
         for warning in change.warnings:
-            structlog.get_logger().warning("hub configuration warning", reason=warning)
+            _warn(warning)
     return await apply_if_needed(hub, files, digest)
+
+
+def _warn(warning: str) -> None:
+    structlog.get_logger().warning("hub configuration warning", reason=warning)
 
 
 def _state_of(view: View, file: AppliedFile) -> tuple[str, str]:

@@ -74,6 +74,8 @@ async def serve(
     """
     check_listening(config)
     _check_port(config)
+    for warning in config.warnings:
+        log.warning("a setting is probably a mistake", reason=warning)
     free = with_free_cluster_port(config)
     if free.cluster_port != config.cluster_port:
         log.info(

@@ -17,7 +17,7 @@ from hexhub.mirror.client.upstream import KEY_COMMAND
 from hexhub.mirror.complete.gaps import Gap
 from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -167,6 +167,7 @@ async def update_settings(call: Call) -> StreamResponse:
     is_changed = selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before")
     put = mirror_settings.put if is_changed else mirror_settings.put_except_complete
     await call.hub.store.transact(put, call.origin, new, call.now)
+    form_errors.warn_of_digit_groups(*fields.values())
     return pages.redirect("/admin/upstream")
 
 

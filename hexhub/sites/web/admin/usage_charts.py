@@ -91,7 +91,7 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
             REFUSALS,
             counts,
             totals,
-            note="Excludes mix builds that fail because the registry omits a blocked release.",
+            note="Refusals do not count mix builds that fail because the registry omits a blocked release.",
         ),
     ]
     return Usage(figures, packages.most_common(PACKAGES_SHOWN), True, None in rows.values())

@@ -163,4 +163,4 @@ async def test_the_request_figures_exclude_health_probes(hub):
 async def test_the_refusal_figure_states_its_omissions(hub):
     await (await hub.user("mara")).publish(package("oak"))
     text = await overview(hub)
-    assert "Excludes mix builds" in text
+    assert "Refusals do not count mix builds" in text

@@ -161,3 +161,17 @@ async def test_the_mirror_page_reports_a_missing_upstream(hub):
     response = await Browser(hub).get("/help/mirror")
     assert hub_snippets.NO_UPSTREAM in response.text
     assert f"HEX_CDN={hub.hub.url}" not in commands(response)
+
+
+def pages_matching(pattern):
+    files = manual.DIRECTORY.rglob("*.md")
+    return {each.name for each in files if re.search(pattern, each.read_text())}
+
+
+def test_the_manual_has_one_placeholder_host_and_one_command_for_a_ci_key():
+    assert pages_matching(r"https://(HUB|hub\.example(?!\.com))") == set()
+    assert pages_matching(r"key create ci --org acme --permission repository") == set()
+
+
+def test_only_the_limitations_name_what_is_untested():
+    assert pages_matching(r"untested|not (been )?tested") == {"limitations.md"}
