@@ -78,7 +78,7 @@ def new_client(bucket: Bucket, connect_s: float) -> Any:
             return trust_store.client_context(bucket.ca_file)
 
     settings = AioConfig(
-        http_session_cls=Session,
+        http_session_cls=Session if bucket.ca_file else AIOHTTPSession,
         connect_timeout=connect_s,
         read_timeout=READ_S,
         max_pool_connections=32,
