@@ -132,6 +132,7 @@ NEED_PREPARATION = {
     # Administration
     *("/admin/jobs/{id}", "/admin/jobs/{id}/live", "/api/admin/backups"),
     *("/api/admin/jobs/{id}", "/api/admin/jobs/{id}/result", "/api/admin/sources/bytes"),
+    "/api/admin/mirror/transfer/files",
     *("/api/admin/package-export/releases", "/api/admin/package-export/object"),
 }
 """GET routes that have nothing to return on this hub. A step prepares and requests each."""
