@@ -31,8 +31,8 @@ HEADROOM_RETRY = timedelta(hours=1)
 EVICTED_MAX = 1000
 """Evictions between two flushes. The index buffers a limited number, and discards the oldest."""
 
-Rank: TypeAlias = tuple[bool, bool, datetime, str, bool]
-"""Whether a file is requested and prefetched, its last use, its path, and whether it is a group."""
+Rank: TypeAlias = tuple[int, bool, datetime, str, bool]
+"""A file's `_tier`, whether it is prefetched, its last use, its path, and whether it is a group."""
 
 
 class Eviction:
@@ -78,7 +78,13 @@ class Eviction:
         prefetched, queue = set(await self._prefetched.paths()), list[Rank]()
         for folder in cached_files.EVICTABLE:
             ranks = (
-                (each.requested_files == each.files, False, each.oldest_use, folder + name, True)
+                (
+                    _tier(folder, each.requested_files == each.files),
+                    False,
+                    each.oldest_use,
+                    folder + name,
+                    True,
+                )
                 for name, each in (await self._totals.groups(folder)).items()
                 if each.oldest_use
             )
@@ -112,7 +118,9 @@ class Eviction:
         for row in filter(cached_files.counts_for_quota, rows):
             is_requested = row.read_ahead_at is None or row.path in uses
             at = max(uses.get(row.path, row.fetched_at), row.fetched_at)
-            heapq.heappush(queue, (is_requested, row.path in prefetched, at, row.path, False))
+            heapq.heappush(
+                queue, (_tier(group, is_requested), row.path in prefetched, at, row.path, False)
+            )
 
     def _may_evict(self, row: CachedFile) -> bool:
         """A used release that the upstream removed cannot be fetched again."""
@@ -197,3 +205,8 @@ class Eviction:
             if self._upstream.settings.offline:  # paused during a long eviction
                 return
             self.evict_for_quota(rows)
+
+
+def _tier(path: str, is_requested: bool) -> int:
+    """One unrequested build of OTP would otherwise displace hundreds of new releases."""
+    return 2 if is_requested else 0 if path.startswith("builds/") else 1

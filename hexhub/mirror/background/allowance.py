@@ -72,7 +72,7 @@ class Allowance:
         """Whether the download of this kind of file may start now."""
         if await self.is_volume_full() or not self.is_available:
             return False
-        return self.fits_quota or not policy.is_archive
+        return self.fits_quota or policy.ignores_quota or not policy.is_archive
 
     def spend(self, size: int) -> None:
         """Subtract bytes from the budget, which refills continuously."""
@@ -113,9 +113,9 @@ class Allowance:
         found = self._suspension
         return found if found and self._now() - found[0] >= DEGRADED_AFTER else None
 
-    async def is_volume_full(self) -> bool:
+    async def is_volume_full(self, max_age_s: float = MEASUREMENT_S) -> bool:
         """Whether caching is paused. A burst of downloads shares one measurement."""
-        if self._monotonic() - self._measured_at >= MEASUREMENT_S:
+        if self._monotonic() - self._measured_at >= max_age_s:
             await self._measuring.run(None, self._measure)
         return self._is_volume_full
 

@@ -58,6 +58,8 @@ class CachePolicy:
     """Client timeout on a cache miss."""
     is_archive: bool = False
     """Whether the download may be slow, and is given time for as long as it advances."""
+    ignores_quota: bool = False
+    """For an archive that the quota does not count."""
     slow_wait_s: float = ARCHIVE_WAIT_S
     """How long one request waits for an archive that advances."""
     removed: Removed | None = None

@@ -31,12 +31,12 @@ class FillAllowance:
         self._poller = poller
         self._mode = mode
         self._coordinator = coordinator
-        self._is_volume_full = read_ahead.is_volume_full
+        self.is_volume_full = read_ahead.is_volume_full
         self.quota = read_ahead.quota
 
     async def lack_of_space(self) -> str | None:
         """Return why nothing more may be stored until an operator acts."""
-        if await self._is_volume_full():
+        if await self.is_volume_full():
             return "the volume is full; enlarge it, or turn off the complete mirror"
         if not self.quota.is_below(HEADROOM_SHARE):
             return (

@@ -113,6 +113,12 @@ class Fill:
         for path in attempts:
             await self._index.wait_until_stored(path)
         found = await coverage.examine(name)
+        is_missing = any(gap.path in attempts for gap in found.gaps)
+        if is_missing and await self._allowance.is_volume_full(0):
+            attempts, self._is_stopping = (
+                Attempts(),
+                True,
+            )  # the files are pending, and not at fault
         failed = self._failures_of(name, found.gaps, attempts)
         ended = [(name, row.path) for row in found.ended_failures[: complete_mirror.BATCH_MAX]]
         if failed or ended:

@@ -42,7 +42,7 @@ class Step(msgspec.Struct, frozen=True):
     requirement: str | None
     with_tarball: bool = False
     skipped: int = 0
-    """The number of better releases that are in a cooldown, or lack an allowed dependency."""
+    """The number of better releases that are retired, in a cooldown, or lack an allowed dependency."""
 
 
 class Outcome(StrEnum):
@@ -177,7 +177,9 @@ class Steps:
                 for each in release.dependencies
                 if each.repository in (None, PUBLIC)
             )
-            if verdicts.is_in_cooldown(release.version):
+            if release.retired or verdicts.is_in_cooldown(
+                release.version
+            ):  # Gleam skips the former
                 result.dependencies += (
                     Step(step.package, step.requirement, skipped=step.skipped + 1),
                 )

@@ -8,8 +8,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+
+from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.mirror.background.allowance import Allowance
@@ -24,6 +26,14 @@ from hexhub.runtime.task_runner import Task
 RUN_EVERY_S = 60.0
 RETRY_MIN = timedelta(seconds=50)
 RETRY_MAX = timedelta(hours=6)
+ATTEMPTS_MAX = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class _Attempt:
+    content: object
+    first_at: datetime
+    next_at: datetime | None
 
 
 class ToolchainReadAhead:
@@ -37,6 +47,7 @@ class ToolchainReadAhead:
         coordinator: Coordinator,
         now: Callable[[], datetime],
     ) -> None:
+        self._index = index
         self._installers = installers
         self._builds = builds
         self._allowance = allowance
@@ -44,8 +55,7 @@ class ToolchainReadAhead:
         self._coordinator = coordinator
         self._now = now
         self._changed = asyncio.Event()
-        self._attempts: dict[tuple[str, object], tuple[datetime, datetime]] = {}
-        """The first and the next attempt for a content. The quota may evict it again immediately."""
+        self._attempts = LRUCache[str, _Attempt](ATTEMPTS_MAX)
         index.watchers.append(self._note_change)
 
     def _note_change(self, path: str | None) -> None:
@@ -75,10 +85,14 @@ class ToolchainReadAhead:
                         await self._download(path, frozenset(sums), policy)
 
     async def _download(self, path: str, content: object, policy: CachePolicy) -> None:
-        now = self._now()
-        self._attempts = {key: at for key, at in self._attempts.items() if now - at[1] < RETRY_MAX}
-        first, due = self._attempts.get((path, content), (now, now))
-        if due <= now:
-            with suppress(HubError):
-                await self._downloader.replace(path, replace(policy, is_read_ahead=True))
-            self._attempts[path, content] = first, now + min(max(now - first, RETRY_MIN), RETRY_MAX)
+        now, last = self._now(), self._attempts.get(path)
+        if last is None or last.content != content:
+            last = _Attempt(content, now, now)
+        if last.next_at is None or now < last.next_at:
+            return
+        next_at: datetime | None = now + min(max(now - last.first_at, RETRY_MIN), RETRY_MAX)
+        with suppress(HubError):
+            await self._downloader.replace(path, replace(policy, is_read_ahead=True))
+            # A build that exceeds the quota's room is evicted, and must not be downloaded in a loop.
+            next_at = None if path.startswith("builds/") and self._index.get(path) else next_at
+        self._attempts[path] = replace(last, next_at=next_at)

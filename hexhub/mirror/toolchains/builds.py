@@ -35,7 +35,8 @@ _FILE = re.compile(rf"(?:elixir|otp/{_PART}(?:/{_PART})?)/(?P<name>{_PART})")
 ENDINGS = (".zip", ".tar.gz")
 _LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
 _RELEASE = re.compile(
-    r"(?:v|OTP-)(?P<numbers>\d{1,4}(?:\.\d{1,4}){1,5})(?P<pre>-rc\.?\d{1,4})?(?P<otp>-otp-\d{1,4})?"
+    r"(?:v(?=\d{1,4}\.\d{1,4}\.)|OTP-)"  # `v1.19` is a branch
+    r"(?P<numbers>\d{1,4}(?:\.\d{1,4}){1,5})(?P<pre>-rc\.?\d{1,4})?(?P<otp>-otp-\d{1,4})?"
 )
 _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024

@@ -109,7 +109,12 @@ class Installers:
 
         site: Site = "builds" if "-otp-" in file else "repo"
         return CachePolicy(
-            site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, is_archive=True
+            site=site,
+            size_max=BUILD_SIZE_MAX,
+            verify=verify,
+            fresh=None,
+            is_archive=True,
+            ignores_quota=True,
         )
 
     async def _list(
@@ -217,20 +222,17 @@ class Installers:
 
 
 def _successors(build: re.Match[str], rows: list[list[str]]) -> list[str]:
-    found = []
+    """Return the later rows that some machine with at least the build's Elixir and OTP selects."""
+    own = _numbers(build["elixir"]), _numbers(build["otp"] or "")
+    found: dict[str, tuple[list[int], list[int]]] = {}
     for row in reversed(rows):
-        version, _, elixir, *more = row
-        if version == build["version"]:
+        if (file := _file(_list_of(build), row)) == build[0]:
             break
-        otp = more[0] if more and build["otp"] else ""
-        fits = _numbers(elixir) <= _numbers(build["elixir"]) and _numbers(otp) <= _numbers(
-            build["otp"] or ""
-        )
-        if fits or version == rows[-1][0]:
-            found.append(_file(_list_of(build), row))
-        if fits:
-            break
-    return found[-SUCCESSORS_MAX:]
+        needs = _numbers(row[2]), _numbers(row[3] if row[3:] and build["otp"] else "")
+        elixir, otp = map(max, own, needs)
+        if not any(later[0] <= elixir and later[1] <= otp for later in found.values()):
+            found[file] = needs
+    return list(found)[-SUCCESSORS_MAX:]
 
 
 def _list_of(build: re.Match[str]) -> str:

@@ -54,7 +54,8 @@ async def fill(hub, requested=()):
 
 def select_by_sorting(index, quota, prefetched):
     def rank(row):
-        return not index.is_unrequested(row), row.path in prefetched, index.last_used(row), row.path
+        tier = (not row.path.startswith("builds/")) if index.is_unrequested(row) else 2
+        return tier, row.path in prefetched, index.last_used(row), row.path
 
     rows = sorted(filter(cached_files.counts_for_quota, index.all()), key=rank)
     excess = sum(row.size for row in rows) - quota

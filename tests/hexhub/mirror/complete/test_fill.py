@@ -210,6 +210,19 @@ async def test_a_lack_of_space_stops_the_fill(world, monkeypatch, limit):
     assert (found.state, found.reason, found.is_degraded) == ("complete", None, False)
 
 
+async def test_files_that_a_filling_volume_refuses_stay_pending(empty_node, monkeypatch):
+    mirror = mirror_of(empty_node)
+    await mirror.poller.poll()
+    empty_node.hub.clock.advance(5)
+    mirror.read_ahead.allowance._measured_at = empty_node.hub.clock.monotonic()  # it had room
+    monkeypatch.setattr(disk_reserve, "PUBLISHING_ROOM_MAX", 64 << 20)
+    monkeypatch.setattr(disk_reserve, "free_bytes", lambda _: 130 << 20)
+    await run_tasks(empty_node)
+    found = await status(empty_node)
+    assert (found.state, found.failed, found.needs_action) == ("filling", 0, True)
+    assert "volume" in found.reason
+
+
 async def test_it_waits_for_older_members(world, empty_node, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.10.0", 99)
@@ -259,6 +272,7 @@ async def test_it_keeps_the_newest_installers_and_those_in_use(world):
     await follow(world, node)
     assert {path for path in filled(node) if path.startswith("installs/")} == {
         "installs/1.12.0/hex-2.2.0-otp-24.ez",
+        "installs/1.15.0/hex-2.2.0-otp-26.ez",  # the client's Elixir and OTP may be newer
         "installs/1.18.0/hex-2.3.0-otp-27.ez",
     }
 

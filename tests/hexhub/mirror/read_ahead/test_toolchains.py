@@ -4,19 +4,28 @@ from hashlib import sha256, sha512
 
 import pytest
 
-from tests.hexhub.mirror.read_ahead.walks import adjust, follow, request, unrequested
+from tests.hexhub.mirror.complete.fills import configure
+from tests.hexhub.mirror.read_ahead.walks import (
+    WALKED,
+    adjust,
+    follow,
+    mirror_of,
+    release,
+    request,
+    unrequested,
+)
 
 pytestmark = pytest.mark.extended
 
 OTP = "builds/otp/amd64/ubuntu-24.04"
 
 
-def publish_installer(world, program, version):
-    """Return the path of the build for Elixir 1.18 and OTP 27."""
+def publish_installer(world, program, version, elixir="1.18.0", otp=27):
+    """Return the build's path."""
     files, name = world.upstream.files, {"hex": "hex.csv", "rebar3": "rebar.csv"}[program]
-    path = f"installs/1.18.0/{program}-{version}-otp-27{'.ez' * (program == 'hex')}"
+    path = f"installs/{elixir}/{program}-{version}-otp-{otp}{'.ez' * (program == 'hex')}"
     files[f"/{path}"] = path.encode()
-    row = f"{version},{sha512(path.encode()).hexdigest()},1.18.0,27\n".encode()
+    row = f"{version},{sha512(path.encode()).hexdigest()},{elixir},{otp}\n".encode()
     files[f"/installs/{name}"] = files.get(f"/installs/{name}", b"") + row
     files[f"/installs/{name}.signed"] = sha256(row).hexdigest().encode()
     return path
@@ -54,6 +63,31 @@ async def test_a_new_installer_is_served_during_an_outage(world, node, program, 
         assert (await request(node, path)).body == world.upstream.files[path]
 
 
+async def test_each_build_that_a_newer_machine_selects_is_cached(world, node):
+    await request(node, "/" + publish_installer(world, "hex", "3.0.0"))
+    publish_installer(world, "hex", "3.0.0", "1.19.0", 29)  # the next row suits its machines too
+    selected = {publish_installer(world, "hex", "3.0.0", "1.19.0", 28)}
+    selected.add(publish_installer(world, "hex", "3.0.1", "1.20.0", 28))
+    await configure(node, quota=1)  # which does not count installers
+    await refresh(world, node, "/installs/hex.csv")
+    assert unrequested(node) == selected
+
+
+async def test_a_build_that_exceeds_the_quota_is_evicted_first_and_not_repeated(world, node):
+    await release(world, node)
+    publish_builds(world, OTP, "OTP-27.2")
+    await request(node, f"/{OTP}/OTP-27.2.tar.gz")
+    await configure(node, quota=2 * (used := (await mirror_of(node).totals.read()).quota_bytes))
+    world.upstream.files[path := f"/{OTP}/OTP-28.0.tar.gz"] = body = bytes(used + 1)
+    world.upstream.files[f"/{OTP}/builds.txt"] += (
+        f"OTP-28.0 0f3c5e8 - {sha256(body).hexdigest()}".encode()
+    )
+    for _ in range(3):
+        await refresh(world, node, f"/{OTP}/builds.txt", hours=7)
+        await mirror_of(node).read_ahead.enforce_quota()
+    assert (world.upstream.requests[path], unrequested(node)) == (1, WALKED)
+
+
 async def test_an_installer_that_is_not_in_use_is_not_followed(world, node):
     await request(node, "/" + publish_installer(world, "hex", "3.0.0"))
     publish_installer(world, "hex", "3.0.1")
@@ -87,7 +121,14 @@ async def test_a_missing_installer_is_retried_with_a_backoff(world, node):
             "builds/elixir",
             "v1.18.3-otp-27.zip",
             ["v1.18.4-otp-27", "v1.19.0-otp-27"],
-            ["v1.18-otp-27", "v1.18.5", "v1.18.5-otp-28", "v1.20.0-rc.0-otp-27", "main-otp-27"],
+            [
+                "v1.18-otp-27",
+                "v1.20-otp-27",
+                "v1.18.5",
+                "v1.18.5-otp-28",
+                "v1.20.0-rc.0-otp-27",
+                "main-otp-27",
+            ],
         ),
     ],
 )

@@ -132,6 +132,13 @@ async def test_releases_in_a_cooldown_are_cached_but_served_only_after_it(world,
     assert {(await request(node, path)).status for path in paths} == {200}
 
 
+async def test_the_release_below_a_retired_one_is_cached_for_gleam(world, node):
+    world.upstream.publish("web", "1.0.2")
+    world.upstream.retire("web", "1.0.2")
+    await release(world, node)
+    assert unrequested(node) == WALKED | {"tarballs/web-1.0.2.tar"}
+
+
 async def test_a_denied_license_selects_the_next_release(world, node):
     await add_rules(node, "license deny AGPL-*")
     world.upstream.publish("web", "1.0.2", licenses=["AGPL-3.0-only"])
