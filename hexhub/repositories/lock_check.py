@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.blocked_memo import next_expiry
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, hosted_verdicts, registry
@@ -232,7 +233,19 @@ class LockCheck:
             for level in lock_findings.LEVELS[: lock_findings.rank(checked.worst)]
         }
         clean, held_by = fixes[lock_findings.LEVELS[0]]
-        return replace(checked, clean=clean, held_by=held_by, fixes=fixes)
+        checked = replace(checked, clean=clean, held_by=held_by, fixes=fixes)
+        if clean or facts.own or not facts.package or not next_expiry(facts.blocked):
+            return checked
+        lasting = {version for version, each in facts.blocked.items() if each.until is None}
+        later, _ = lock_findings.Upgrades(
+            replace(facts.package, repository=key[0]),
+            lambda each: each.version in lasting or bool(each.contradiction),
+            accepted,
+        ).lowest_passing(
+            lock_findings.LEVELS[0], checked.release.version, needed.get(key, {}), locked
+        )
+        is_denied = later and self._rules.for_repository(key[0]).applicable(key[1], later).deny
+        return checked if is_denied else replace(checked, fix_in_cooldown=later)
 
     async def load(
         self, releases: Sequence[LockedRelease], in_scope: Callable[[str], bool]

@@ -11,11 +11,14 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.local_node import warn
 from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
 from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
+from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.rule_names import (
     ALLOWING,
     DESPITE_ADVISORY,
@@ -58,7 +61,8 @@ def rules_list(options: Options, as_json: bool) -> None:
 
 def _value(rule: dict[str, Any]) -> str:
     if rule.get("expires_on"):
-        return f"until {rule['expires_on']}"
+        is_over = rule["expires_on"] < f"{SYSTEM_CLOCK.now():%Y-%m-%d}"
+        return f"{'expired after' if is_over else 'until'} {rule['expires_on']}"
     return format_age(rule["value"]) if rule["kind"] == "cooldown" else rule["value"] or ""
 
 
@@ -110,18 +114,25 @@ def rule_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.argument("pattern")
 @click.option(
     "--despite",
+    "lifted",
+    multiple=True,
     metavar="cooldown|deny|ADVISORY",
     help="Lift only the cooldown, only less specific deny rules, or only the advisory with this ID.",
 )
 @click.option("--expires", metavar="YYYY-MM-DD", help="The last day of an advisory's exemption.")
 @version_option
 @rule_options
-def rules_allow(options: Options, despite: str | None, expires: str | None, **values: Any) -> None:
+def rules_allow(
+    options: Options, lifted: tuple[str, ...], expires: str | None, **values: Any
+) -> None:
     """Exempt releases from the cooldown or an advisory, or add them to an allowlist.
 
     Without --despite, the rule overrides less specific deny rules, and every cooldown, advisory,
     retirement and license rule.
     """
+    if len(lifted) > 1 and expires:
+        raise click.UsageError("each rule exempts one advisory: run the command for each")
+    despite = lifted[-1] if lifted else None
     if despite in (None, *NARROW) and expires is None:
         _add(options, kind=NARROW[despite] if despite else "allow", **values)
     elif despite not in (None, *NARROW) and expires and values["reason"]:
@@ -150,6 +161,8 @@ def rules_deny(options: Options, **values: Any) -> None:
 @rule_options
 def rules_cooldown(options: Options, age: str, **values: Any) -> None:
     """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
+    if problem := digit_groups.find_problem(age):
+        warn(problem)
     _add(options, kind="cooldown", value=normalize_age(age), **values)
 
 

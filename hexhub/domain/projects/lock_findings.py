@@ -75,6 +75,7 @@ class CheckedRelease:
     `clean` is the lowest fixed version that is compatible with the rest of the lock; if there
     is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
     `fixes` has both for each level, considering the versions whose findings are all below it.
+    `fix_in_cooldown` is an upstream version that would be `clean` without the cooldown.
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
     registry entry was used because the upstream is unavailable. A `contradicted` release is not
     checked, as in an outage, because the upstream's list and its registry entry disagree. Nor is one
@@ -87,6 +88,7 @@ class CheckedRelease:
     clean: str | None = None
     held_by: tuple[str, ...] = ()
     fixes: Mapping[str, tuple[str | None, tuple[str, ...]]] = field(default_factory=dict)
+    fix_in_cooldown: str | None = None
     accepted: tuple[tuple[Finding, AcceptedAdvisory], ...] = ()
     not_checked: str | None = None
     stale: bool = False

@@ -127,3 +127,14 @@ async def test_the_form_adds_an_exemption(hub):
     assert (await root.send("/admin/rules", "/admin/rules/new", **fields)).status == 422
     await root.send("/admin/rules", "/admin/rules/new", reason="No fix", **fields)
     assert "despite CVE-1, until 2999-01-01" in (await root.get("/admin/rules")).text
+
+
+@pytest.mark.parametrize("target", ["acme/billing", "hexpm/jason"])
+async def test_an_exemption_that_has_no_effect_warns(scene, target):
+    await block(scene, target)
+    assert (
+        "has the advisory CVE-2026-7. Check"
+        in (await scene.run(exemption(scene, target, "CVE-2026-7"))).err
+    )
+    await scene.run(f"rules allow {target}")
+    assert "still overrides all other" in (await scene.run(exemption(scene, target))).err

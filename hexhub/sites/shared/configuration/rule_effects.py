@@ -7,13 +7,16 @@ import fnmatch
 from collections.abc import Sequence
 from itertools import islice
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog import registry
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
 from hexhub.domain.core import change_notices, cluster_version
 from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
 from hexhub.domain.rules import precedence
 from hexhub.domain.rules.release_rules import Blocked, Verdict
+from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.formats.configuration.rule_names import (
     ALLOWING,
     DESPITE_ADVISORY,
@@ -52,6 +55,12 @@ async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
         _warn_of_allowlist(hub, match, rule, ())
     if len(targets) > PACKAGES_MAX and precedence.is_general(rule):
         return match, False  # the alphabetically first packages say nothing about a general rule
+    if rule.kind == DESPITE_ADVISORY and 0 < len(targets) <= PACKAGES_MAX:
+        known = [await _advisory_ids(hub, each) for each in targets]
+        if not any(rule.value in each for each in known):
+            match.warn(
+                f"No known release of {rule.pattern} has the advisory {rule.value}. Check the ID"
+            )
     overridden: list[str] = []
     exempted: dict[str, str] = {}
     for target in targets[:PACKAGES_MAX]:
@@ -141,7 +150,7 @@ def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rul
 
 def warn_of_broad_grant(match: Match, rule: Rule, others: Sequence[Rule]) -> None:
     """Warn if a narrow rule exempts more than it seems. It does not replace a plain one."""
-    if rule.kind not in NARROW.values():
+    if rule.kind not in (*NARROW.values(), DESPITE_ADVISORY):
         return
     if precedence.is_general(rule) and not rule.requirement:  # the form's default
         match.warn(
@@ -254,6 +263,18 @@ async def _selected_versions(hub: Hub, rule: Rule, target: Target) -> list[str]:
     return await asyncio.to_thread(
         lambda: [each for each in versions if precedence.matches(rule, target.name, each)]
     )
+
+
+async def _advisory_ids(hub: Hub, target: Target) -> set[str]:
+    if (mirror := hub.upstreams.mirror(target.repository)) is not None:
+        entry = (await mirror.releases.cached_package(target.name)).entry
+        package = entry and mirror.verdicts.with_advisories(entry)
+    else:
+        package = await table_scans.read_in_thread(
+            hub.store, registry.package, target.repository, target.name
+        )
+    advisories = package.advisories if package else ()
+    return {normalize_id(id) for each in advisories for id in (each.id, *each.aliases)}
 
 
 async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:

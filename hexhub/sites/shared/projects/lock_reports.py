@@ -202,7 +202,15 @@ def remedy(each: CheckedRelease, threshold: str | None = None) -> str:
         return f"a version whose findings are below {level} conflicts with {', '.join(held_by)}"
     if each.held_by:
         return f"a clean version conflicts with {', '.join(each.held_by)}"
-    return "no newer clean version is known"
+    if each.fix_in_cooldown:
+        return (
+            f"update to {each.fix_in_cooldown} after the hub's cooldown, or ask an administrator "
+            f"to run `hexhub rules allow {each.release.name} --version '== {each.fix_in_cooldown}' "
+            "--despite cooldown`"
+        )
+    partial_fix, _ = each.fixes.get(each.worst or "", (None, ()))
+    better = f"; the findings of {partial_fix} are below {each.worst}" if partial_fix else ""
+    return f"no newer clean version is known{better}"
 
 
 def describe(one: Finding) -> str:

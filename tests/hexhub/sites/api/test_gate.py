@@ -256,7 +256,8 @@ async def test_the_advice_names_the_lowest_release_that_passes_the_requested_lev
     below = "update to {}, whose findings are below {}".format
     assert await advice("fail=high") == (below("2.1.0", "high"), "2.1.0")
     assert await advice("fail=medium") == (below("2.2.0", "medium"), "2.2.0")
-    assert await advice("fail=low") == ("no newer clean version is known", None)
+    partial_fix = "no newer clean version is known; the findings of 2.1.0 are below high"
+    assert await advice("fail=low") == (partial_fix, None)
     assert await advice("") == (below("2.1.0", "high"), None)
 
     await mara.publish(tarball("cowlib", "2.3.0", {"a": b""}))

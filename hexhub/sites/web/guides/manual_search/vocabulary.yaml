@@ -304,10 +304,12 @@ topics:
     declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
     drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
   package-rules#exempt-one-advisory-that-has-no-fix: >-
+    allow a vulnerable package temporarily,
     ignore CVE, unfixable advisory, no patch, temporary exception, every version blocked, waiver
   package-rules#block-a-vulnerable-release: >-
     downgrade, mix deps.update older version, HEX_COOLDOWN
   clients#check-sign-out-or-undo-the-setup: >-
+    go back to using hex.pm directly,
     remove the profile, remove configuration from a laptop, clean up my machine, reset client
   operations/production#turn-off-public-publishing: >-
     private packages only, prevent public packages, public by accident
