@@ -172,7 +172,7 @@ SOURCES = (
         Check("read-ahead", mirror.check_read_ahead, is_per_member=True, if_missing=()),
     ),
     Source(
-        "/mirror/transfer", Cost.TABLES, Check("transfer", mirror.check_transfer, if_missing=())
+        "/mirror/transfer", Cost.MEMORY, Check("transfer", mirror.check_transfer, if_missing=())
     ),
     Source("/mirror/evicted", Cost.TABLES, Check("mirror", mirror.check_prefetches, if_missing=())),
     Source(

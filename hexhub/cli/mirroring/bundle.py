@@ -28,6 +28,7 @@ from hexhub.cli.mirroring import (
     bundle_advisories,
     bundle_batches,
     bundle_entries,
+    bundle_index,
     evicted_prefetches,
     source_requests,
     trust,
@@ -194,7 +195,7 @@ def _write_members(
                 "the upstream's lists are not cached; run hexhub doctor, then export again"
             )
         lists_at = max(times, key=datetime.fromisoformat)
-        complete.transfer.created_at = datetime.fromisoformat(lists_at)
+        complete.transfer.created_at = min(map(datetime.fromisoformat, times))
         complete.write_batches(lambda name, data: _write(bundle, name, [data], folder), lists_at)
         manifest = manifest | {"format": FORMAT, "transfer": msgspec.to_builtins(complete.transfer)}
         _write(bundle, MANIFEST, [_encode_manifest(manifest)], folder)
@@ -369,6 +370,10 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
     recently is retained, and upstream removals are applied. After an interruption, repeat the command.
     Exit code 10: the export of a complete mirror needs an earlier one, which the hub lacks.
     """
+    if file.endswith(bundle_index.SUFFIX):
+        raise Failed(
+            f"{file} is only for `mirror export --since`; import the export", ExitCode.USAGE
+        )
     results, unlisted = [], None
     try:
         with open_tar(file) as bundle:
@@ -404,7 +409,10 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
                 results += label_results(name, _import_section(options, name, section, read))
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
-            if transfer:
+            # With a wrong key, every file of the batches would fail too.
+            if transfer and not any(
+                r["path"] in LISTS and r["status"] == "failed" for r in results
+            ):
                 problems, unlisted = bundle_batches.import_batches(options, transfer, start, read)
                 results += problems
     except READ_ERRORS as error:

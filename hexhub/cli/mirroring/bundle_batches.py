@@ -154,6 +154,7 @@ def import_batches(
         data = read(batch.path)
         if isinstance(data, str) or is_damaged(batch.sha256, data):
             problems.append(file_result(batch.path, "failed", DAMAGED))
+            counts["failed"] += max(0, batch.files - 1)
             continue
         # `require_tls_import` has checked the option.
         query = {"id": transfer.id, "number": str(number)}

@@ -239,7 +239,8 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     if rule.kind == DESPITE_ADVISORY:
         cluster_version.require(tx, "0.10.0", f"an {rule.kind} rule")
     tx.put(rule)
-    revocations.mark_block(tx, rule.repository)
+    if rule.kind not in rule_names.ALLOWING:
+        revocations.mark_block(tx, rule.repository)
     audit.record(tx, origin, "rule.add", _audit_params(rule), rule.created_at)
     return rule
 
@@ -252,7 +253,8 @@ def remove(
     if rule is None:
         raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
-    revocations.mark_block(tx, repository)  # the rule may have allowed a release
+    if rule.kind in (*rule_names.ALLOWING, license_rules.KIND):  # it may have allowed a release
+        revocations.mark_block(tx, repository)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
 
 

@@ -35,7 +35,7 @@ BUILD = re.compile(
 )
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 64 * 1024 * 1024
-SUCCESSORS_MAX = 50
+SELECTED_MAX = 100
 HOUR = timedelta(hours=1)
 
 _known_digests: LRUCache[bytes, str] = LRUCache(1000)
@@ -161,7 +161,7 @@ class Installers:
         """
         if (build := BUILD.fullmatch(file)) is None:
             return []
-        return _successors(build, await self._listed(build))
+        return _select(_list_of(build), await self._listed(build), build)
 
     async def refresh_lists(self) -> dict[str, str]:
         """Cache the current lists and their signatures. Return the errors by the list's path."""
@@ -194,7 +194,7 @@ class Installers:
         return found
 
     async def selectable(self, *, with_newest: bool = False) -> dict[str, set[str]]:
-        """Return the builds for the Elixir and OTP versions in use, and optionally the newest ones.
+        """Return the builds for the Elixir and OTP versions in use, or the newest for every version.
 
         Each path has its listed SHA-512 checksums. This sends no request. Raises Unavailable.
         """
@@ -206,10 +206,10 @@ class Installers:
             listed = self._index.get_any(f"installs/{name}")
             rows = _rows(await self._files.read(listed)) if listed else []
             files = [_file(name, row) for row in rows]
-            wanted = {_file(name, row) for row in rows if with_newest and row[0] == rows[-1][0]}
+            wanted = set(_select(name, rows) if with_newest else ())
             for build in builds:
                 if _list_of(build) == name:
-                    wanted.update(_successors(build, rows), [build[0]])
+                    wanted.update(_select(name, rows, build), [build[0]])
             for file, row in zip(files, rows, strict=True):
                 if file in wanted and BUILD.fullmatch(file):
                     found.setdefault(f"installs/{file}", set()).add(row[1].lower())
@@ -221,18 +221,21 @@ class Installers:
         return row is not None and await self._digest(row) in wanted
 
 
-def _successors(build: re.Match[str], rows: list[list[str]]) -> list[str]:
-    """Return the later rows that some machine with at least the build's Elixir and OTP selects."""
-    own = _numbers(build["elixir"]), _numbers(build["otp"] or "")
+def _select(name: str, rows: list[list[str]], build: re.Match[str] | None = None) -> list[str]:
+    """Return the builds of a list that any machine selects, or one that installed an earlier `build`."""
+    own = (_numbers(build["elixir"]), _numbers(build["otp"] or "")) if build else ([], [])
     found: dict[str, tuple[list[int], list[int]]] = {}
     for row in reversed(rows):
-        if (file := _file(_list_of(build), row)) == build[0]:
+        file = _file(name, row)
+        if build and file == build[0]:
             break
-        needs = _numbers(row[2]), _numbers(row[3] if row[3:] and build["otp"] else "")
+        needs = _numbers(row[2]), _numbers(row[3] if row[3:] and name in NEW_LISTS else "")
         elixir, otp = map(max, own, needs)
         if not any(later[0] <= elixir and later[1] <= otp for later in found.values()):
             found[file] = needs
-    return list(found)[-SUCCESSORS_MAX:]
+        if len(found) == SELECTED_MAX:
+            break
+    return list(found)
 
 
 def _list_of(build: re.Match[str]) -> str:

@@ -64,11 +64,10 @@ async def _match(hub: Hub, mirror: Mirror, query: Query) -> list[str]:
 def _render(
     hub: Hub, name: str, versions: list[str], metadata: CachedMetadata
 ) -> dict[str, object]:
-    url = render.package_url(hub, PUBLIC, name)
+    """The API URLs are omitted, because they need the upstream."""
     return {
         "name": name,
         "repository": PUBLIC,
-        "url": url,
         "html_url": render.package_html_url(hub, PUBLIC, name),
         "latest_version": versions[0],
         "latest_stable_version": next(filter(is_stable, versions), None),
@@ -77,5 +76,5 @@ def _render(
             "licenses": list(metadata.licenses),
             "links": {},
         },
-        "releases": [{"version": each, "url": f"{url}/releases/{each}"} for each in versions],
+        "releases": [{"version": each} for each in versions],
     }

@@ -251,7 +251,7 @@ async def test_an_unsupported_upstream_is_explained(world, cause):
     assert not downloads(world)
 
 
-async def test_it_keeps_the_newest_installers_and_those_in_use(world):
+async def test_it_keeps_the_newest_installer_for_each_elixir_and_otp(world):
     def publish(*builds):
         rows = []
         for version, elixir, otp in builds:
@@ -262,7 +262,12 @@ async def test_it_keeps_the_newest_installers_and_those_in_use(world):
         world.upstream.files["/installs/hex.csv"] = listed + "".join(rows).encode()
         world.upstream.files["/installs/hex.csv.signed"] = b"c2lnbmVk"
 
-    publish(("2.0.0", "1.12.0", "24"), ("2.1.0", "1.12.0", "24"), ("2.1.0", "1.15.0", "26"))
+    publish(
+        ("1.0.0", "1.10.0", "22"),
+        ("2.0.0", "1.12.0", "24"),
+        ("2.1.0", "1.12.0", "24"),
+        ("2.1.0", "1.15.0", "26"),
+    )
     node = await world.start("hub", upstream_builds_url=world.upstream.url)
     assert (await node.hub.nobody.get("/installs/1.12.0/hex-2.1.0-otp-24.ez")).status == 200
     await settle(node)
@@ -271,8 +276,9 @@ async def test_it_keeps_the_newest_installers_and_those_in_use(world):
     await follow(world, node, hours=1)
     await follow(world, node)
     assert {path for path in filled(node) if path.startswith("installs/")} == {
+        "installs/1.10.0/hex-1.0.0-otp-22.ez",  # nobody has used this Elixir
         "installs/1.12.0/hex-2.2.0-otp-24.ez",
-        "installs/1.15.0/hex-2.2.0-otp-26.ez",  # the client's Elixir and OTP may be newer
+        "installs/1.15.0/hex-2.2.0-otp-26.ez",
         "installs/1.18.0/hex-2.3.0-otp-27.ez",
     }
 

@@ -6,6 +6,7 @@ import pytest
 
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.mirroring import bundle, bundle_batches
+from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire, transfer_batch
 from hexhub.formats.repository.registry import Severity
 from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, filled, follow
@@ -181,6 +182,15 @@ async def test_the_hub_verifies_each_file_of_a_batch(world, node, offline, monke
     done = await offline("mirror", "import", await export(world, node, "full.tar"))
     assert (done.code, "its checksum differs" in done.out) == (1, True)
     assert (await offered(offline)).keys() == {"ash", "elm"}
+
+
+async def test_a_wrong_key_fails_for_the_lists_alone(world, node):
+    (key := world.folder / "other.pem").write_bytes(
+        signing_key.public_key_pem(signing_key.generate())
+    )
+    other = await world.start("other", hexhub_offline="true", upstream_public_key_file=str(key))
+    done = await other("mirror", "import", await export(world, node, "full.tar"))
+    assert (done.code, done.out.count("has a bad signature")) == (1, 2)
 
 
 @pytest.mark.parametrize("cause", ["not filled", "paused"])
