@@ -41,7 +41,12 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "logout": ("accounts.login",),
     "man": ("documentation.manual",),
     "mcp": ("automation.mcp",),
-    "mirror": ("mirroring.bundle", "mirroring.complete", "mirroring.sources"),
+    "mirror": (
+        "mirroring.bundle_export",
+        "mirroring.bundle_import",
+        "mirroring.complete",
+        "mirroring.sources",
+    ),
     "network": ("accounts.network",),
     "announcement": ("maintenance.notice",),
     "org": (

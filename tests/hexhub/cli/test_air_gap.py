@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hexhub.cli.mirroring import bundle
+from hexhub.cli.mirroring import bundle, bundle_export
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import Unavailable
@@ -147,7 +147,7 @@ def rewrite(file, member, change):
     members[member] = change(members[member])
     with tarfile.open(file, "w") as archive:
         for name, body in members.items():
-            bundle._write(archive, name, [body], Path(file).parent)
+            bundle_export._write(archive, name, [body], Path(file).parent)
 
 
 def without_new_keys(file):
@@ -177,7 +177,7 @@ async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(
     await world.publish("oak")
     outside, inside = await world.hub(), await world.hub(offline=True)
     await succeed(outside, "add", "oak")
-    mirror, refresh = outside.hub.hub.mirror, bundle._refresh
+    mirror, refresh = outside.hub.hub.mirror, bundle_export._refresh
     lagging = [mirror.index.get(path) for path in ("names", "versions")]
     await world.publish("oak", "1.1.0")
     world.advance()
@@ -194,7 +194,7 @@ async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(
         asyncio.run_coroutine_threadsafe(poll(), loop).result()
         return results
 
-    monkeypatch.setattr(bundle, "_refresh", refresh_then_poll)
+    monkeypatch.setattr(bundle_export, "_refresh", refresh_then_poll)
     await succeed(inside, "import", await world.export(outside))
     assert await findings(inside, "oak", "1.1.0") == "passed"
 

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from hexhub.cli import hexhub
 from hexhub.cli.framework.node import Failed
-from hexhub.cli.mirroring import bundle
+from hexhub.cli.mirroring import bundle, bundle_export
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_exports_of_every_format_up_to_todays_are_read(
     monkeypatch.setattr(bundle, "FORMAT", 2)
     manifest = {"format": number, "files": [{"path": 1, "fetched_at": "2026-01-01T00:00:00Z"}]}
     with tarfile.open(tmp_path / "export", "w") as archive:
-        bundle._write(archive, bundle.MANIFEST, [json.dumps(manifest).encode()], tmp_path)
+        bundle_export._write(archive, bundle.MANIFEST, [json.dumps(manifest).encode()], tmp_path)
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert isinstance(refused, Failed)
     assert refused.exit_code == 2
@@ -43,7 +43,7 @@ def test_exports_of_every_format_up_to_todays_are_read(
 def test_manifest_of_a_compressed_or_repacked_export_is_read(mode, prefix, tmp_path):
     manifest = json.dumps({"format": 99, "files": []}).encode()
     with tarfile.open(tmp_path / "export", mode) as archive:
-        bundle._write(archive, prefix + bundle.MANIFEST, [manifest], tmp_path)
+        bundle_export._write(archive, prefix + bundle.MANIFEST, [manifest], tmp_path)
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert "unsupported export format 99" in str(refused)
 
@@ -52,6 +52,6 @@ def test_an_oversized_manifest_is_refused_with_its_limit(tmp_path, monkeypatch):
     monkeypatch.setattr(bundle, "MANIFEST_SIZE_MAX", 1 << 20)
     manifest = json.dumps({"format": 1, "files": []}).ljust((1 << 20) + 1).encode()
     with tarfile.open(tmp_path / "export", "w") as archive:
-        bundle._write(archive, bundle.MANIFEST, [manifest], tmp_path)
+        bundle_export._write(archive, bundle.MANIFEST, [manifest], tmp_path)
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert (refused.exit_code, "exceeds the limit of 1 MiB" in str(refused)) == (2, True)

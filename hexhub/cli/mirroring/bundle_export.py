@@ -1,0 +1,326 @@
+"""The command that exports the mirror cache, for air-gapped networks."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import tarfile
+import tempfile
+from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+from functools import partial
+from itertools import chain, groupby
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.transfers import replacing
+from hexhub.cli.framework.groups import example
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.mirroring import (
+    bundle,
+    bundle_advisories,
+    bundle_batches,
+    bundle_entries,
+    evicted_prefetches,
+    source_requests,
+    trust,
+)
+from hexhub.cli.mirroring.bundle_batches import CompleteExport
+from hexhub.cli.mirroring.mirror import (
+    CONCURRENCY,
+    FETCH_TIMEOUT_S,
+    file_result,
+    format_size,
+    is_public_disabled,
+    label_results,
+    mirror,
+    progress,
+    select_upstream,
+    upstream_query,
+)
+from hexhub.schema import PUBLIC
+
+IN_MEMORY_MAX = 1024 * 1024
+FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
+
+
+@mirror.command("export")
+@example("mirror.tar")
+@example("mirror.tar --upstream oban")
+@example("week-2.tar --since week-1.tar.index")
+@click.argument("file", type=click.Path(dir_okay=False))
+@click.option(
+    "--upstream",
+    "upstreams",
+    multiple=True,
+    metavar="NAME",
+    help="Also export this vendor repository or hex.pm organization. Repeatable.",
+)
+@click.option(
+    "--since",
+    metavar="INDEX",
+    help="Omit the files of an earlier export of a complete mirror, given its .index file.",
+)
+@as_json
+@click.pass_obj
+def mirror_export(
+    options: Options, file: str, upstreams: tuple[str, ...], since: str | None, as_json: bool
+) -> None:
+    """Export the cache and its upstream signatures for an air-gapped hub.
+
+    Upstream files are revalidated first. The output lists those that could not be. Git repositories
+    from sources are exported as last fetched. A complete mirror exports every package without
+    revalidating each, and also writes FILE.index.
+    """
+    named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
+    sources, evicted = source_requests.exportable(options)
+    complete = bundle_batches.begin_export(options, file, since)
+    is_skipped = (named or sources) and is_public_disabled(options)
+    sections = {
+        PUBLIC: {"files": []} if is_skipped else _section(options, is_complete=bool(complete))
+    }
+    sections |= {name: _section(options, name) for name in named}
+    if complete:
+        sources = [
+            row for row in sources if "sha256" not in row or complete.add(row["url"], row["sha256"])
+        ]
+        for name, section in sections.items():
+            section["files"] = [
+                row
+                for row in section["files"]
+                if _is_index(row)
+                or complete.add(bundle.folder_of(name) + row["path"], row["sha256"])
+            ]
+    # Not in the manifest, because the name may be withheld.
+    omitted = evicted + [
+        row
+        for name, each in sections.items()
+        for row in label_results(name, each.pop("omitted", []))
+    ]
+    manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
+    if named:
+        manifest |= {"format": 2, "upstreams": {name: sections[name] for name in named}}
+    if sources:
+        manifest |= {"format": 2, "sources": sources}
+    files = [(name, row) for name, section in sections.items() for row in section["files"]]
+    try:
+        with (
+            replacing(Path(file), mode=0o600 if named else 0o666) as output,
+            tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as archive,
+        ):
+            _write_members(options, archive, Path(file).parent, manifest, files, complete)
+        if complete:
+            complete.index.write(complete.index_path)
+    except OSError as error:
+        raise Failed(f"{file}: {error.strerror or error}") from None
+    stale = [
+        row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
+    ]
+    rows = [*(row for _, row in files), *sources]
+    batches = complete.transfer.batches if complete else []
+    count = len(rows) + sum(each.files for each in batches)
+    size = sum(row["size"] for row in rows) + (complete.size if complete else 0)
+    text = f"Exported {count} files ({format_size(size)}) to {file}"
+    if complete:
+        text += f"\nMirror: {complete.transfer.summary}"
+        text += (
+            f"\nTo export only later changes, add --since {shlex.quote(str(complete.index_path))}"
+        )
+    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
+        text = f"{_describe_stale(failed)}\n{text}"
+    if unknown := len(stale) - len(failed):
+        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
+    listed = [row | {"reason": row["why"]} for row in stale]
+    text = bundle_entries.describe_omitted(omitted) + text
+    if tls_only := sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
+        text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
+    value = {
+        "files": count,
+        "bytes": size,
+        "tls_only": tls_only,
+        "stale": listed,
+        "omitted": omitted,
+    }
+    if complete:
+        value |= {"complete": complete.status, "index": str(complete.index_path)}
+    show(value, as_json, text)
+
+
+def _write_members(
+    options: Options,
+    archive: tarfile.TarFile,
+    folder: Path,
+    manifest: dict[str, Any],
+    files: list[tuple[str, dict[str, Any]]],
+    complete: CompleteExport | None,
+) -> None:
+    """A complete mirror's manifest comes last, so a truncated export has none."""
+    if complete is None:
+        _write(archive, bundle.MANIFEST, [_encode_manifest(manifest)], folder)
+    for name, row in progress(files, len(files), "Exporting"):
+        query = upstream_query(name) | {"path": row["path"]}
+        with options.open("GET", "/mirror/bytes", query=query) as response:
+            _write(archive, bundle.folder_of(name) + row["path"], response.chunks, folder)
+    sources = manifest.get("sources", [])
+    for row in progress(sources, len(sources), "Exporting sources"):
+        query = {"url": row["url"], "kind": row["kind"]}
+        with options.open(
+            "GET", "/sources/bytes", query=query, timeout_s=FETCH_TIMEOUT_S
+        ) as response:
+            _write(archive, row["path"], response.chunks, folder)
+    if complete is not None:
+        times = [row["checked_at"] for row in manifest["files"] if row["path"] in bundle.LISTS]
+        if len(times) < len(bundle.LISTS):
+            raise Failed(
+                "the upstream's lists are not cached; run hexhub doctor, then export again"
+            )
+        lists_at = max(times, key=datetime.fromisoformat)
+        complete.transfer.created_at = min(map(datetime.fromisoformat, times))
+        complete.write_batches(lambda name, data: _write(archive, name, [data], folder), lists_at)
+        manifest = manifest | {
+            "format": bundle.FORMAT,
+            "transfer": msgspec.to_builtins(complete.transfer),
+        }
+        _write(archive, bundle.MANIFEST, [_encode_manifest(manifest)], folder)
+
+
+def _encode_manifest(manifest: Mapping[str, Any]) -> bytes:
+    if len(data := json.dumps(manifest).encode()) > bundle.MANIFEST_SIZE_MAX:
+        raise Failed(
+            "no hub could import this export, because it has too many files: evict unused ones, "
+            "or export from a connected hub with a complete mirror"
+        )
+    return data
+
+
+def _is_index(row: Mapping[str, Any]) -> bool:
+    """Whether a file lists others. Its time matters even if its content is unchanged."""
+    is_list = row["path"].endswith((".csv", ".signed", "/builds.txt"))
+    return is_list or bundle.kind_of(row) in (*bundle.LISTS, "packages")
+
+
+def _section(
+    options: Options, upstream: str = PUBLIC, *, is_complete: bool = False
+) -> dict[str, list[dict[str, Any]]]:
+    """Revalidate an upstream's files, and return its part of the manifest."""
+    query = upstream_query(upstream)
+    list_files = partial(_cached_files, options, query, is_complete=is_complete)
+    cached = [row for row in list_files() if not row.get("unrequested")]  # the fill renews those
+    evicted = bundle_entries.missing_entries(cached)
+    refreshed = _refresh(options, query, sorted(cached + evicted, key=bundle.export_order))
+    obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
+    obsolete -= {row["path"] for row in evicted}  # their tarballs are reported as omitted
+    rows = [row for row in list_files() if not _is_obsolete(row, obsolete)]
+    rows, omitted = bundle_entries.omit_unverifiable(rows)
+    for path in evicted_prefetches.by_upstream(options).get(upstream, ()):
+        omitted.append({"path": path, "reason": evicted_prefetches.REASON})
+    stale = [
+        {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
+        for row in rows
+        if (result := refreshed.get(row["path"]))
+        and result["status"] != "obsolete"
+        and result["why"]
+    ]
+    _backdate_lists(rows, refreshed)
+    removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
+    facts = [row for row in facts if row["flags"] or row["listing"]]
+    section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
+    return section | {
+        "omitted": omitted,
+        "advisories": bundle_advisories.export_records(options, query),
+    }
+
+
+def _cached_files(
+    options: Options, query: Mapping[str, str], *, is_complete: bool
+) -> list[dict[str, Any]]:
+    if is_complete:  # the batches have its packages
+        rows = options.request("GET", f"{bundle_batches.ROUTE}/files")["files"]
+    else:
+        rows = options.request("GET", "/mirror/kept", query=query)
+    return sorted(
+        (row for row in rows if bundle.kind_of(row) in bundle.ORDER), key=bundle.export_order
+    )
+
+
+def _is_obsolete(row: Mapping[str, Any], obsolete: set[str]) -> bool:
+    """A tarball follows its registry entry, unless its row records a removal for older hubs."""
+    path = row["path"]
+    if bundle.kind_of(row) == "tarballs" and not row.get("removed_at"):
+        path = "packages/" + path.removeprefix("tarballs/").partition("-")[0]
+    return path in obsolete
+
+
+def _refresh(
+    options: Options, query: Mapping[str, str], rows: list[dict[str, Any]]
+) -> dict[str, dict[str, str]]:
+    """Revalidate the files that can change, and return the results by path."""
+
+    def refresh(row: dict[str, Any]) -> Any:
+        body = {"path": row["path"]}
+        try:
+            return options.request(
+                "POST", "/mirror/refresh", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+            )
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            return file_result(row["path"], "stale", FRESHNESS_UNKNOWN)
+
+    rows = [row for row in rows if bundle.kind_of(row) != "tarballs"]
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        # Lists precede the files that they describe, so they are never the newer evidence.
+        groups = groupby(rows, key=lambda row: bundle.export_order(row)[:3])
+        results = chain.from_iterable(pool.map(refresh, list(group)) for _, group in groups)
+        return {each["path"]: each for each in progress(results, len(rows), "Revalidating")}
+
+
+def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[str, str]]) -> None:
+    """Date the lists no later than the registry entries that were just revalidated.
+
+    Polling can revalidate the lists during an export. They may lag behind an entry, and an import
+    takes a release that newer lists lack for a removal.
+    """
+    times = [
+        row["checked_at"]
+        for row in rows
+        if bundle.kind_of(row) == "packages"
+        and refreshed.get(row["path"], {}).get("status") != "stale"
+    ]
+    for row in rows:
+        if row["path"] in bundle.LISTS:
+            row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
+
+
+def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
+    try:
+        return options.request("GET", f"/mirror/{kind}", query=query)
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        return []  # an earlier release; an import also reads the marks of its retained tarballs
+
+
+def _describe_stale(stale: list[dict[str, Any]]) -> str:
+    rows = [(row["path"], row["checked_at"][:16], row["why"]) for row in stale]
+    table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
+    return f"{table}\n\n{len(stale)} files may lack recent advisories, retirements and removals"
+
+
+def _write(archive: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: Path) -> None:
+    # A tar header needs the size first, and a registry file may have changed since it was listed.
+    with tempfile.SpooledTemporaryFile(IN_MEMORY_MAX, dir=str(folder)) as spooled:
+        for chunk in chunks:
+            spooled.write(chunk)
+        entry = tarfile.TarInfo(name)
+        entry.size = spooled.tell()
+        spooled.seek(0)
+        archive.addfile(entry, spooled)
+
+
+COMMANDS = (mirror,)

@@ -1,0 +1,315 @@
+"""The command that imports another hub's mirror export."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import click
+import msgspec
+
+from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
+from hexhub.cli.common.transfers import Upload
+from hexhub.cli.framework.node import Failed, Options, as_json
+from hexhub.cli.mirroring import (
+    bundle,
+    bundle_advisories,
+    bundle_batches,
+    bundle_index,
+    source_requests,
+    trust,
+)
+from hexhub.cli.mirroring.bundle_batches import Transfer
+from hexhub.cli.mirroring.mirror import (
+    file_result,
+    label_results,
+    mirror,
+    progress,
+    report_results,
+    select_upstream,
+)
+from hexhub.schema import PUBLIC
+
+FACTS_PER_REQUEST = 50
+TRUNCATED = "If the file is truncated or damaged, transfer it again"
+
+
+@mirror.command("import")
+@click.argument("file", type=click.Path(exists=True, dir_okay=False))
+@click.option(
+    "--trust-tls",
+    is_flag=True,
+    help="Import the files that the exporting hub admitted without a valid signature. "
+    "Requires HEXHUB_UPSTREAM_VERIFY=tls.",
+)
+@as_json
+@click.pass_obj
+def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -> None:
+    """Import a mirror export from another hub.
+
+    Each file is verified like a download from the upstream. A cached file that was validated more
+    recently is retained, and upstream removals are applied. After an interruption, repeat the command.
+    Exit code 10: the export of a complete mirror needs an earlier one, which the hub lacks.
+    """
+    if file.endswith(bundle_index.SUFFIX):
+        raise Failed(
+            f"{file} is only for `mirror export --since`; import the export", ExitCode.USAGE
+        )
+    results, unlisted = [], None
+    try:
+        with open_tar(file) as archive:
+            # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
+            entries = {entry.name.removeprefix("./"): entry for entry in bundle}
+            if (
+                bundle.MANIFEST in entries
+                and entries[bundle.MANIFEST].size > bundle.MANIFEST_SIZE_MAX
+            ):
+                raise Failed(
+                    f"the export's manifest exceeds the limit of {bundle.MANIFEST_SIZE_MAX >> 20} MiB: "
+                    "evict unused files on the exporting hub, and export again",
+                    ExitCode.USAGE,
+                )
+            sections, sources, transfer = _read_manifest(
+                _open_member(archive, entries.get(bundle.MANIFEST), bundle.MANIFEST_SIZE_MAX)
+            )
+            unsigned = [name for name, each in sections.items() if each.has_tls_only]
+            if (
+                transfer
+                and PUBLIC not in unsigned
+                and any(each.tls_only for each in transfer.batches)
+            ):
+                unsigned.append(PUBLIC)
+            trust.require_tls_import(options, unsigned, trust_tls=trust_tls)
+            start = bundle_batches.begin_import(options, transfer) if transfer else 0
+
+            def read(name: str) -> Upload | str:
+                """Return a member, or the reason why it cannot be imported."""
+                if name in entries and entries[name].size > bundle.FILE_SIZE_MAX:
+                    return f"it exceeds the limit of {bundle.FILE_SIZE_MAX >> 20} MiB"
+                data = _open_member(archive, entries.get(name), bundle.FILE_SIZE_MAX)
+                return "missing from the export" if data is None else data
+
+            for name, section in sections.items():
+                results += label_results(name, _import_section(options, name, section, read))
+            for row in progress(sources, len(sources), "Importing sources"):
+                results.append(_import_source(options, row, read(row["path"])))
+            # With a wrong key, every file of the batches would fail too.
+            if transfer and not any(
+                r["path"] in bundle.LISTS and r["status"] == "failed" for r in results
+            ):
+                problems, unlisted = bundle_batches.import_batches(options, transfer, start, read)
+                results += problems
+    except READ_ERRORS as error:
+        raise Failed(f"{file}: not a mirror export: {error}. {TRUNCATED}", ExitCode.USAGE) from None
+    if stale := sum(section.stale for section in sections.values()):
+        click.echo(
+            f"hexhub: {stale} files were stale when they were exported, and may lack "
+            "recent advisories, retirements and removals",
+            err=True,
+        )
+    report_results(results, as_json, unlisted)
+    if transfer:
+        bundle_batches.report_transfer(options, transfer, as_json=as_json)
+
+
+def _import_section(
+    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | str]
+) -> list[dict[str, Any]]:
+    try:
+        query = select_upstream(options, upstream)
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        # The export cannot supply the public key, or it would verify itself.
+        return [file_result("*", "failed", f"{error}: add it first with `hexhub vendor add`")]
+    # Retained tarballs are not imported: no signed file has their checksums.
+    rows = [row for row in section.files if not row.get("removed_at")]
+    results, superseded = [], set[str]()
+    for row in progress(rows, len(rows), "Importing"):
+        data, subject = (
+            read(bundle.folder_of(upstream) + row["path"]),
+            _checksum_subject(row["path"]),
+        )
+        results.append(_import_file(options, query, row, data, subject in superseded))
+        if results[-1]["status"] in ("superseded", "removed"):
+            superseded |= _subjects_listed_in(row["path"])
+    results += _import_facts(options, query, section.facts)
+    results += bundle_advisories.import_records(options, query, section.advisories)
+    return results + [_import_removal(options, query, *each) for each in section.removals]
+
+
+def _import_source(options: Options, row: dict[str, Any], data: Upload | str) -> dict[str, Any]:
+    if isinstance(data, str):
+        return file_result(row["url"], "failed", data)
+    return _result_of(row["url"], lambda: source_requests.import_content(options, row, data))
+
+
+def _checksum_subject(path: str) -> str:
+    """Name the group of files whose checksums are in the same list as this file's."""
+    if path.startswith("tarballs/"):
+        return path.partition("-")[0]
+    if path.startswith("builds/") and not path.endswith("/builds.txt"):
+        return path.rpartition("/")[0]
+    return "installs" if path.startswith("installs/") and path.count("/") > 1 else ""
+
+
+def _subjects_listed_in(path: str) -> set[str]:
+    """Return the `_checksum_subject` that a file has the checksums of, if any."""
+    if path.startswith("packages/"):
+        return {path.replace("packages/", "tarballs/", 1)}
+    return {path.rpartition("/")[0]} if path.endswith(("/builds.txt", ".csv")) else set()
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """An upstream's files in import order, removals (name, version, time), facts and stale count."""
+
+    files: list[dict[str, Any]]
+    removals: list[tuple[str, str, str]]
+    facts: list[Any]
+    stale: int
+    advisories: object = None
+
+    @property
+    def has_tls_only(self) -> bool:
+        """Whether a file to import was admitted without a valid signature."""
+        return any(map(bundle.needs_trust_tls, self.files))
+
+
+def _read_manifest(
+    data: Upload | None,
+) -> tuple[dict[str, Section], list[dict[str, Any]], Transfer | None]:
+    """Return each upstream's section, the allowed sources' content, and a complete mirror's part."""
+    try:
+        manifest = json.loads(b"".join(data or ()))
+        if (number := manifest["format"]) not in range(1, bundle.FORMAT + 1):
+            problem = (
+                f"unsupported export format {number} (supported: {bundle.FORMAT}); upgrade HexHub"
+            )
+            raise Failed(problem, ExitCode.USAGE)
+        sections = {**manifest.get("upstreams", {}), PUBLIC: manifest}
+        sources = [
+            row | {key: str(row[key]) for key in ("path", "url", "fetched_at")}
+            for row in manifest.get("sources", ())
+        ]
+        transfer = msgspec.convert(manifest.get("transfer"), Transfer | None)
+        return {name: _read_section(each) for name, each in sections.items()}, sources, transfer
+    except (
+        msgspec.ValidationError,
+        ValueError,
+        TypeError,
+        KeyError,
+        AttributeError,
+        RecursionError,
+    ):
+        raise Failed(
+            f"not a mirror export: the manifest is missing or invalid. {TRUNCATED}", ExitCode.USAGE
+        ) from None
+
+
+def _read_section(section: Any) -> Section:
+    rows = section["files"]
+    if not all(isinstance(row["path"], str) and row["fetched_at"] for row in rows):
+        raise Failed("not a mirror export: a manifest entry is incomplete", ExitCode.USAGE)
+    # Before 0.4.0, only retained tarballs recorded a removal.
+    removals = {
+        tuple(row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]): at
+        for row in rows
+        if (at := row.get("removed_at"))
+    }
+    removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
+    removed = [(name, version, at) for (name, version), at in removals.items()]
+    return Section(
+        sorted(rows, key=bundle.export_order),
+        removed,
+        list(section.get("facts", ())),
+        len(section.get("stale", ())),
+        section.get("advisories"),
+    )
+
+
+def _open_member(
+    archive: tarfile.TarFile, entry: tarfile.TarInfo | None, size_max: int
+) -> Upload | None:
+    """The content of an entry; None when it is missing, not a regular file, or too big."""
+    if entry is None or not entry.isreg() or entry.size > size_max:
+        return None
+    file = archive.extractfile(entry)
+    return Upload(file, entry.size) if file is not None else None
+
+
+def _import_file(
+    options: Options,
+    upstream: Mapping[str, str],
+    row: dict[str, Any],
+    data: Upload | str,
+    superseded: bool,
+) -> dict[str, Any]:
+    path = row["path"]
+    if isinstance(data, str):
+        return file_result(path, "failed", data)
+    query = {**upstream, "path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
+    if path == "versions":
+        query["since"] = str(row["fetched_at"])
+    if isinstance(row.get("etag"), str):
+        query["etag"] = row["etag"]
+    if row.get("tls_only"):  # `require_tls_import` has checked the option
+        query["trust_tls"] = "true"
+    if superseded:
+        # The hub accepts a mismatch with its newer checksums, so it would not report the damage.
+        if bundle_batches.is_damaged(row.get("sha256"), data):
+            return file_result(path, "failed", bundle_batches.DAMAGED)
+        query["superseded"] = "true"
+
+    return _result_of(path, lambda: bundle_batches.upload(options, "/mirror/bring", query, data))
+
+
+def _import_facts(
+    options: Options, query: Mapping[str, str], facts: list[Any]
+) -> list[dict[str, Any]]:
+    """Return a result only for a failure. An earlier release uses the signed files alone."""
+    for start in range(0, len(facts), FACTS_PER_REQUEST):
+        body = {"facts": facts[start : start + FACTS_PER_REQUEST]}
+        try:
+            options.request("POST", "/mirror/facts", query=query, body=body)
+        except Failed as error:
+            if is_unknown_route(error):
+                return [file_result("facts", "skipped", f"to apply them, {UPGRADE_ADVICE}")]
+            if error.aborts_batch:
+                raise
+            return [file_result("facts", "failed", str(error))]
+    return []
+
+
+def _import_removal(
+    options: Options, query: Mapping[str, str], name: str, version: str, at: str
+) -> dict[str, Any]:
+    body = {"name": name, "version": version, "at": at}
+
+    def record() -> Any:
+        try:
+            return options.request("POST", "/mirror/removed", query=query, body=body)
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            raise Failed(f"removed upstream; to apply this, {UPGRADE_ADVICE}") from None
+
+    return _result_of(f"tarballs/{name}-{version}.tar", record)
+
+
+def _result_of(path: str, send: Callable[[], Any]) -> dict[str, Any]:
+    try:
+        found: dict[str, Any] = send()
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        return file_result(path, "failed", str(error))
+    return found
+
+
+COMMANDS = (mirror,)
