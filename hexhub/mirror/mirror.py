@@ -415,7 +415,7 @@ class Mirror:
             self.poller.task(),
             self.refresher.task(),
             self.signature_retries.task(),
-            Task("mirror_quota", self.read_ahead.enforce_quota, interval_s),
+            Task("mirror_quota", self.read_ahead.enforce_quota, interval_s, on_copy=False),
         ]
         if not self.is_public:
             tasks.append(

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from cluster import DiskFull
-from hexhub.backup.archive_schedule import _minimum_size
+from hexhub.backup.archive_schedule import minimum_size
 from hexhub.domain.operations import complete_mirror
 from hexhub.schema import CachedFile, FillFailure
 from tests.hexhub.backup.archives import backup
@@ -56,7 +56,7 @@ async def test_a_backup_in_a_directory_omits_the_fill(tmp_path, kind):
         local.live(FILLED).unlink()
         assert not (await local.back_up()).omitted
         with local.hub.store.view() as view:
-            assert _minimum_size(view, ()) < len(FILLED)
+            assert minimum_size(view, ()) < len(FILLED)
     await assert_restored(local, tmp_path, 2)
 
 

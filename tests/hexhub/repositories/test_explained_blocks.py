@@ -49,10 +49,10 @@ async def test_an_exemption_names_the_dependencies_that_still_block_it(world):
     upstream.publish("lib", "1.1.0", age=young, needs=["deep"])
     needs = [Dependency("lib", "~> 1.1"), "settled", Dependency("option", "~> 1.0", True)]
     upstream.publish("web", "1.0.1", age=young, needs=needs)
+    upstream.statuses["/packages/lib"] = 503
     await follow(world, node)
     explain = ("rules", "explain", "web", "1.0.1")
 
-    upstream.statuses["/packages/lib"] = 503
     allowed = await node("rules", "allow", "web", "--version", "== 1.0.1", "--despite", "cooldown")
     assert (allowed.code, "could not be looked up" in allowed.err) == (0, True)
     upstream.statuses.clear()
