@@ -64,7 +64,7 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
     try:
         with open_tar(file) as archive:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
-            entries = {entry.name.removeprefix("./"): entry for entry in bundle}
+            entries = {entry.name.removeprefix("./"): entry for entry in archive}
             if (
                 bundle.MANIFEST in entries
                 and entries[bundle.MANIFEST].size > bundle.MANIFEST_SIZE_MAX
