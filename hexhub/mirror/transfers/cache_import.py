@@ -16,7 +16,7 @@ import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, SignatureFailure
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.formats.repository.transfer_batch import TransferredFile
@@ -32,8 +32,7 @@ from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.signatures import list_agreement, verification
 from hexhub.mirror.signatures.signed_lists import SignedLists, versions_entry
-from hexhub.mirror.signatures.trust import TLS_SETTING, Trust
-from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import CachedFile, ReleaseFacts
 
@@ -267,23 +266,6 @@ class CacheImport:
                 entry = await self._files.previous_entry(row) or unreadable
                 if not self._record_unlisted(entry, lists):
                     await self._removals.evict_package(name, lists.as_of)
-
-
-def describe_rejection(
-    error: BadUpstreamResponse, path: str, trust: Trust, option: str = ""
-) -> str:
-    """Add the next step to a file's error. `option` selects its upstream in a command."""
-    if isinstance(error, verification.RolledBack):
-        return (
-            f"{error}. If the upstream made this change, run "
-            f"`hexhub mirror evict --path {path}{option}` and import again"
-        )
-    if not isinstance(error, SignatureFailure):
-        return str(error)
-    advice = "check that both hubs have the same public key for the upstream"
-    if trust.supports_tls:
-        advice += f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
-    return f"{path} has a bad signature: {advice}"
 
 
 def _matches(row: CachedFile, lists: SignedLists) -> bool:

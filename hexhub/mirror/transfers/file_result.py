@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hexhub.errors import BadUpstreamResponse, SignatureFailure
+from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import TLS_SETTING, Trust
+
 
 @dataclass(frozen=True, slots=True)
 class FileResult:
@@ -12,3 +16,20 @@ class FileResult:
     path: str
     status: str
     why: str = ""
+
+
+def describe_rejection(
+    error: BadUpstreamResponse, path: str, trust: Trust, option: str = ""
+) -> str:
+    """Add the next step to a file's error. `option` selects its upstream in a command."""
+    if isinstance(error, verification.RolledBack):
+        return (
+            f"{error}. If the upstream made this change, run "
+            f"`hexhub mirror evict --path {path}{option}` and import again"
+        )
+    if not isinstance(error, SignatureFailure):
+        return str(error)
+    advice = "check that both hubs have the same public key for the upstream"
+    if trust.supports_tls:
+        advice += f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
+    return f"{path} has a bad signature: {advice}"

@@ -26,8 +26,7 @@ from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.operations import cache_export, prefetch
 from hexhub.mirror.signatures.verification import RolledBack
-from hexhub.mirror.transfers.cache_import import describe_rejection
-from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval
 from hexhub.sites.operator.framework.paging import table_page
 from hexhub.sites.operator.framework.pipeline import (
