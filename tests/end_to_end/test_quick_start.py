@@ -37,7 +37,7 @@ VERIFY, _ = blocks(GUIDE, "Verify the installation")
 TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
 (MIRROR,) = blocks(GUIDE, "Try the mirror")
 _, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
-(IN_CHECKOUT,) = re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text())
+(IN_CHECKOUT,) = set(re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text()))
 FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
