@@ -35,6 +35,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Uncached files", 600, "mirror.cold_miss --rounds 7"),
     ("Complete mirror", 2400, "mirror.complete"),
     ("First installs from a complete mirror", 1800, "mirror.deps_get --complete"),
+    ("Transfers of a complete mirror", 4800, "mirror.transfer"),
     ("Read throughput", 1200, "serving.deployed --seconds 1 --rounds 5"),
     ("Worker processes", 120, "serving.workers"),
     ("Failover", 600, "replication.failover"),
