@@ -144,6 +144,10 @@ class ReadAhead:
                 await self._eviction.make_headroom(selected)
             if is_expiry_due:
                 await self._expiry.run(selected)
+            if needs_room and self.allowance.fits_quota:
+                # The walks that waited for room continue now, instead of after their retry delay.
+                waiting = [name for name, each in self._finished.items() if each.retry_delay]
+                await for_each(waiting, partial(self._walk, {}, must_select=False), CONCURRENCY)
 
     async def _selected(self) -> set[str]:
         selected = set(await self.toolchains.selected())
