@@ -49,9 +49,8 @@ class References:
         """Read the references from the backup's tables. Raises OSError."""
         for table in objects.REFERENCING_TABLES:
             for row in view.scan(table):
-                is_hosted = objects.is_irreplaceable(
-                    row
-                )  # also a release that the upstream removed
+                # A release that the upstream removed counts as hosted.
+                is_hosted = objects.is_irreplaceable(row)
                 for checksum in objects.required_checksums(row):
                     reference = Reference(checksum, objects.describe(row, checksum), is_hosted)
                     self._file.write(msgspec.json.encode(reference) + b"\n")

@@ -133,6 +133,7 @@ def test_three_nodes_join_and_leave_a_cluster(checkout: Checkout) -> None:
 
     joined = checkout.of("hex_hub2", "join", "hex_hub1@127.0.0.1")
     assert checkout.must(joined) == "hex_hub2 joined hex_hub1\n"
+    assert "set HEXHUB_CLUSTER_JOIN" in joined.stderr
     rest = checkout.must(checkout.run("join", "hex_hub1@127.0.0.1"))
     assert rest.splitlines() == [
         "hex_hub2 is a member of the cluster of hex_hub1",

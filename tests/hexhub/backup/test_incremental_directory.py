@@ -2,14 +2,16 @@
 
 import asyncio
 import errno
+import os
 import shutil
 import threading
+import tracemalloc
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from hexhub.backup import ignore_progress, replacement
+from hexhub.backup import SMALL_MAX, ignore_progress, replacement
 from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
@@ -86,6 +88,32 @@ async def test_an_incomplete_copy_names_the_previous_backup(site, damage, code):
     for command in ("verify", "restore"):
         output = await site.offline(command)
         assert (output.code, previous in output.out + output.err) == (code, True)
+
+
+async def test_a_listing_reads_no_more_of_a_manifest_than_its_limit(site):
+    newest = site.folder / "manifests" / (await site.back_up()).file
+    os.truncate(newest, 8 * SMALL_MAX)
+    tracemalloc.start()
+    try:
+        listed = printed_json(await site.offline("list", "--json"))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert [each["complete"] for each in listed["backups"]] == [False, True]
+    assert peak < 4 * SMALL_MAX
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+async def test_a_tables_only_restore_names_a_release_that_the_upstream_removed(
+    site, tmp_path, is_removed
+):
+    if is_removed:
+        await site.mark_removed()
+    archive = tmp_path / "tables.tar.gz"
+    create = ("backup", "create", "--tables-only", "--without-secrets", str(archive))
+    assert (await site.node(*create)).code == 0
+    output = await site.offline("restore", location=archive)
+    assert (output.code, "mirror tarballs/" in output.out + output.err) == (0, is_removed)
 
 
 async def test_a_replacement_moves_no_file_of_the_backups(site):
