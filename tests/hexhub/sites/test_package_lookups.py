@@ -26,6 +26,7 @@ EXCEPTIONS = {
     "shared/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",
     "shared/configuration/apply_warnings.py _review_packages": "only hub administrators apply",
     "shared/configuration/advisory_effects.py _affected_releases": "only hub administrators import",
+    "shared/configuration/rule_effects.py _advisory_ids": "only hub administrators manage rules",
     "shared/configuration/rule_effects.py _resolve": "only hub administrators manage rules",
     "shared/configuration/rule_effects.py _known_versions": "only hub administrators manage rules",
     "shared/configuration/blocked_dependencies.py _Search": "only hub administrators manage rules",
