@@ -27,6 +27,7 @@ from hexhub.http import forwarding
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator
 from hexhub.sites.operator import remote_execution
+from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
 from hexhub.tasks import jobs as job_runner
@@ -254,11 +255,26 @@ def set_timing(pair, monkeypatch, name, seconds):
         monkeypatch.setattr(node.timings, name, seconds)
 
 
+def make_reads_slow(pair, monkeypatch):
+    """A limit of zero is not enough: a read can finish before the event loop checks it."""
+    set_timing(pair, monkeypatch, "inline_read_s", 0)
+    run_job = command_jobs.run
+
+    def run_late(call, behavior, handler):
+        async def late(call):
+            await asyncio.sleep(0.05)
+            return await handler(call)
+
+        return run_job(call, behavior, late)
+
+    monkeypatch.setattr(command_jobs, "run", run_late)
+
+
 async def test_only_a_slow_read_becomes_a_job(pair, monkeypatch):
     set_timing(pair, monkeypatch, "inline_read_s", 60)
     quick = await pair("storage", "stats", key=pair.read_key)
     assert "storage stats" not in (await pair("job", "list")).out
-    set_timing(pair, monkeypatch, "inline_read_s", 0)
+    make_reads_slow(pair, monkeypatch)
     assert await pair("storage", "stats", key=pair.read_key) == quick
     assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == quick
 
@@ -477,7 +493,7 @@ async def test_a_slow_backup_bucket_is_reported_through_a_job(pair, monkeypatch)
 
     schedule = SimpleNamespace(entries=entries)
     monkeypatch.setattr(scheduled_backups, "require_schedule", lambda _: schedule)
-    set_timing(pair, monkeypatch, "inline_read_s", 0)
+    make_reads_slow(pair, monkeypatch)
     result = await pair("backup", "list", key=pair.read_key)
     assert result.code == 6
     assert "the backup bucket is unavailable" in result.err
