@@ -62,7 +62,7 @@ class CachedFile(Record, kw_only=True):
     an upstream hub has reported that failure of its own upstream. Unsigned files, and rows that a
     release before 0.7.0 wrote, have no `admission`.
     A file with `read_ahead_at` is *unrequested* until it has a `CachedFileUse`, so no write of this
-    row can undo a request.
+    row can undo a request. Only 0.9.0 reads and sets `is_first_copy`.
     `is_fill` marks an unrequested file that only the complete mirror needs. The transaction that
     records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
     `is_transferred` marks a file from a complete mirror's export, whose import is no request.
@@ -86,6 +86,7 @@ class CachedFile(Record, kw_only=True):
     signature_failed_at: datetime | None = None
     failure_reported_at: datetime | None = None
     read_ahead_at: datetime | None = None
+    is_first_copy: bool = False
     is_fill: bool = False
     is_transferred: bool = False
     summary: EntrySummary | None = None
