@@ -106,9 +106,14 @@ async def change_mirror(probe):
     for path in lists:
         await probe.get(path)
         await probe.get(f"/repo{path}")
+    await probe.post(f"{ADMIN}/mirror/complete", {"enabled": True})
+    await probe.post(f"{ADMIN}/mirror/lists", None)
+    complete = probe.hub.hub.upstreams.mirror("hexpm").complete
+    await complete.update_coverage()
+    await complete.fill()
+    await complete.update_coverage()
+    await probe.get(f"{ADMIN}/mirror/transfer/files")
     for action, body in {
-        "complete": {"enabled": True},
-        "lists": None,
         "elixir-docs": None,
         "fetch": {"name": "plug", "version": "1.0.0"},
         "resolve": {"name": "plug"},
