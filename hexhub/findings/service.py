@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from hexhub.domain.operations.problem_alerts import OUTAGE
 from hexhub.findings.finding import Finding
 from hexhub.health.service_state import DRAINED, ServiceState
-
-OUTAGE = "outage"
 
 
 def check_service(state: ServiceState) -> Iterator[Finding]:

@@ -115,10 +115,8 @@ class Fill:
         found = await coverage.examine(name)
         is_missing = any(gap.path in attempts for gap in found.gaps)
         if is_missing and await self._allowance.is_volume_full(0):
-            attempts, self._is_stopping = (
-                Attempts(),
-                True,
-            )  # the files are pending, and not at fault
+            attempts = Attempts()  # the files are pending, and not at fault
+            self._is_stopping = True
         failed = self._failures_of(name, found.gaps, attempts)
         ended = [(name, row.path) for row in found.ended_failures[: complete_mirror.BATCH_MAX]]
         if failed or ended:

@@ -177,9 +177,8 @@ class Steps:
                 for each in release.dependencies
                 if each.repository in (None, PUBLIC)
             )
-            if release.retired or verdicts.is_in_cooldown(
-                release.version
-            ):  # Gleam skips the former
+            # Gleam skips a retired release, and every client skips one in a cooldown.
+            if release.retired or verdicts.is_in_cooldown(release.version):
                 result.dependencies += (
                     Step(step.package, step.requirement, skipped=step.skipped + 1),
                 )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.operations.problem_alerts import OUTAGE
 from hexhub.findings import conditions
 from hexhub.findings.cluster import describe_cluster
-from hexhub.findings.service import OUTAGE
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
