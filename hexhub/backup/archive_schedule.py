@@ -21,7 +21,7 @@ from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import StorageFull
 from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.schema import CachedFile, Release, SourceFile
-from hexhub.storage.marker_files import NO_SPACE
+from hexhub.storage.disk.marker_files import NO_SPACE
 
 GROWTH_MARGIN = 1.5
 """A finding appears once the retained archives could not grow by this factor."""

@@ -15,7 +15,7 @@ from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import manifest
 from hexhub.backup.threads import run_in_thread
 from hexhub.errors import HubError
-from hexhub.storage import marker_files
+from hexhub.storage.disk import marker_files
 
 MARKERS = ".hexhub-backup"
 EMPTY_BACKUP_BYTES_MAX = 1 << 20

@@ -30,8 +30,8 @@ from hexhub.derived import table_scans
 from hexhub.domain.operations.backups import Outcome, outcomes
 from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import for_each
-from hexhub.storage.marker_files import NO_SPACE
-from hexhub.storage.space_forecast import SpaceForecast
+from hexhub.storage.disk.marker_files import NO_SPACE
+from hexhub.storage.disk.space_forecast import SpaceForecast
 
 CHECK_CONCURRENCY = 2
 """Leaves threads for the health probe and the ownership markers."""

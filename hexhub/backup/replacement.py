@@ -14,7 +14,7 @@ from hexhub.backup import catalog
 from hexhub.backup.folder import MARKERS as BACKUP_MARKERS
 from hexhub.backup.incremental.directory import NAMES as INCREMENTAL_NAMES
 from hexhub.backup.restore import CLUSTER, RESTORING
-from hexhub.storage.local import MARKERS, sync_folder
+from hexhub.storage.disk.local import MARKERS, sync_folder
 
 PREFIX = "replaced-"
 NOT_DATA = frozenset({RESTORING, "run", "lost+found"})

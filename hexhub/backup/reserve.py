@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cluster.files import free_bytes
 from hexhub.errors import StorageFull
-from hexhub.storage.disk_reserve import HEADROOM
+from hexhub.storage.disk.disk_reserve import HEADROOM
 
 
 @dataclass

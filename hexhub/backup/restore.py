@@ -36,7 +36,7 @@ from hexhub.clock import utc_now
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
-from hexhub.storage.local import sync_folder
+from hexhub.storage.disk.local import sync_folder
 
 RESTORING = "restoring"
 CLUSTER = "cluster"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextvars import ContextVar
 from dataclasses import dataclass
 
-from hexhub.storage import disk_errors
+from hexhub.storage.disk import disk_errors
 
 
 @dataclass(slots=True)

@@ -34,9 +34,9 @@ from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.storage import Storage, replica_cache
 from hexhub.storage.backends import adapt, layers_of
 from hexhub.storage.backfill import Backfill
-from hexhub.storage.disk_reserve import DiskReserve
+from hexhub.storage.disk.disk_reserve import DiskReserve
+from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.local import MARKERS, LocalStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage

@@ -16,7 +16,7 @@ from hexhub.node import components
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
 from hexhub.storage.backends import adapt, backend_of, layers_of
-from hexhub.storage.local import Damaged, LocalStorage
+from hexhub.storage.disk.local import Damaged, LocalStorage
 from hexhub.storage.spool import Spool
 
 

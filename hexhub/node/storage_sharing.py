@@ -18,7 +18,7 @@ from hexhub.derived.node_state import NodeState
 from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage, s3_client
 from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
-from hexhub.storage.local import MARKERS, LocalStorage
+from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member import MemberDisk
 from hexhub.storage.pair import Backend, StoragePair
 from hexhub.storage.replica_cache import ReplicaCache

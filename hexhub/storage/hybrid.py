@@ -13,8 +13,8 @@ from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk_reserve import Purpose
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.disk_reserve import Purpose
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 

@@ -15,7 +15,7 @@ import msgspec
 from cluster import ClusterError
 from hexhub.clock import Clock
 from hexhub.errors import Unavailable
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.replica_cache import ReplicaCache
 
 if TYPE_CHECKING:

@@ -21,8 +21,8 @@ from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import CannotStart, NotFound, Unavailable
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged
+from hexhub.storage.disk.local import MARKERS, OBJECT_NAME
 from hexhub.storage.guard import Guard
-from hexhub.storage.local import MARKERS, OBJECT_NAME
 from hexhub.storage.s3_client import (
     MISSING,
     PERMANENT_ERRORS,

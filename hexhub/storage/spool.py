@@ -19,9 +19,9 @@ from hexhub.errors import TooLarge, Unavailable
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk_errors import translate_write_error
-from hexhub.storage.local import CHUNK
-from hexhub.storage.write_check import WriteCheck
+from hexhub.storage.disk.disk_errors import translate_write_error
+from hexhub.storage.disk.local import CHUNK
+from hexhub.storage.disk.write_check import WriteCheck
 
 FLUSH_AT = 1 << 20
 UPLOADS_MAX = 128

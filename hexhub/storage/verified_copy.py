@@ -17,8 +17,8 @@ from hexhub.errors import HubError, NotFound, TooLarge
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.backends import layers_of
 from hexhub.storage.damage import Damaged
-from hexhub.storage.group_commit import OBJECT_MAX
-from hexhub.storage.local import StoredBlob
+from hexhub.storage.disk.group_commit import OBJECT_MAX
+from hexhub.storage.disk.local import StoredBlob
 from hexhub.storage.peers import NoRoomToFetch
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool

@@ -22,7 +22,7 @@ from hexhub.schema import CachedFile, SourceFile
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
 from hexhub.storage.damage import Damaged, Problem
-from hexhub.storage.disk_reserve import Purpose
+from hexhub.storage.disk.disk_reserve import Purpose
 from hexhub.storage.replica_cache import bulk_reads
 
 SCRUB_INTERVAL_S = 3600

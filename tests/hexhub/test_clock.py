@@ -24,7 +24,7 @@ USES_SYSTEM_TIME = {
     "http/readers/": "runs in reader processes",
     "http/request_log.py": "runs in reader processes",
     "http/response_cache/lookup.py": "runs in reader processes",
-    "storage/local.py": "compares with file times",
+    "storage/disk/local.py": "compares with file times",
     "tasks/garbage_collection.py": "compares with file times",
     "tasks/table_integrity.py": "compares with the store's time",
 }

@@ -26,8 +26,8 @@ from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk_errors import is_unreadable
-from hexhub.storage.local import CHUNK
+from hexhub.storage.disk.disk_errors import is_unreadable
+from hexhub.storage.disk.local import CHUNK
 
 PRUNING_ROOM = 1 << 20
 """Blobs leave this much free, because deleting one begins with writing a tombstone."""

@@ -32,7 +32,7 @@ from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.strictness import BACKUP_KEEP
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
-from hexhub.storage.local import find_missing
+from hexhub.storage.disk.local import find_missing
 
 
 @dataclass

@@ -32,7 +32,7 @@ from hexhub.node.components import bucket_of
 from hexhub.node.mirrors import key_loader, upstream_settings
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.s3_client import check_extra
 

@@ -13,7 +13,7 @@ from contextvars import Context
 from hexhub.errors import StorageFull
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.batches import BatchStorage
-from hexhub.storage.disk_reserve import Purpose, cache_purpose
+from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.spool import Spool
 from hexhub.timings import Timings
 

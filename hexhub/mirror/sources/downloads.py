@@ -13,7 +13,7 @@ from cachetools import LRUCache
 from cluster import ClusterError
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.network import time_budgets
-from hexhub.storage.disk_errors import translate_write_error
+from hexhub.storage.disk.disk_errors import translate_write_error
 
 T = TypeVar("T")
 

@@ -19,7 +19,7 @@ from hexhub.errors import NotFound, StorageFull
 from hexhub.mirror.sources import git_program
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
-from hexhub.storage.local import readable_size
+from hexhub.storage.disk.local import readable_size
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -18,7 +18,7 @@ from hexhub.backup.folder import BackupFolder
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage import ledger
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.ownership import EMPTY_PREDECESSOR
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser

@@ -462,7 +462,7 @@ async def test_add_and_import_store_files_while_caching_is_paused(world, monkeyp
     text = random.Random(0).randbytes(size).hex()
     for name in ("oak", "elm"):
         assert (await world.author.publish(package(name, text=text))).status == 201
-    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
     node, offline = await world.hub(), await world.hub(offline=True)
     index = node.hub.hub.mirror.index
 
@@ -481,7 +481,7 @@ async def test_add_and_import_store_files_while_caching_is_paused(world, monkeyp
 
 async def test_repair_replaces_a_lost_object_while_caching_is_paused(world, monkeypatch):
     await world.publish("oak")
-    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
     node = await world.hub()
     await succeed(node, "add", "oak")
     checksum = node.hub.hub.mirror.index.get("tarballs/oak-1.0.0.tar").checksum
@@ -493,7 +493,7 @@ async def test_repair_replaces_a_lost_object_while_caching_is_paused(world, monk
 
 async def test_add_leaves_the_reserve_of_the_data_directory(world, monkeypatch):
     await world.publish("oak")
-    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 70 << 20)
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 70 << 20)
     done = await (await world.hub())("mirror", "add", "oak")
     assert (done.code, "could not be stored" in done.out) == (1, True), done
 

@@ -18,7 +18,7 @@ from hexhub.formats.repository import envelope
 from hexhub.formats.repository.resource_path import FACTS_FILE
 from hexhub.schema import AuditRecord
 from hexhub.storage.damage import Damaged
-from hexhub.storage.local import LocalBlob
+from hexhub.storage.disk.local import LocalBlob
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.export_site import ADMIN, CORE, Site
 from tests.hexhub.packages import docs, package

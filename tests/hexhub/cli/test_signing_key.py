@@ -128,7 +128,7 @@ async def test_a_file_with_the_old_signature_is_replaced_while_caching_is_paused
             assert (await node("mirror", "add", "oak")).code == 0
         await rotate(upstream, new)
         pem.write_bytes(signing_key.public_key_pem(new))
-        monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+        monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
         async with hubs.running(tmp_path / "hub", **settings) as hub:
             root = await hub.user("root", admin=True, permissions=("admin",))
             payload(await root.get("/api/admin/mirror/bytes?path=packages/oak"), new)

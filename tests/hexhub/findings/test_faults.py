@@ -117,7 +117,7 @@ async def filling_disk(site):
 @fault("storage", "note", "caching is paused", "degraded")
 async def nearly_full_volume(site):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+        patch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
         yield
 
 

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from hexhub.sites.api import render
-from hexhub.storage.journal import Journal
+from hexhub.storage.disk.journal import Journal
 from tests.hexhub.packages import docs, package
 from tests.hexhub.storage.object_io import inaccessible
 from tests.support.packages import tarball

@@ -14,7 +14,7 @@ from aiohttp import ClientSession
 
 from hexhub.hub import Hub
 from hexhub.metrics import node
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import package

@@ -9,7 +9,7 @@ import pytest
 
 from cluster import View
 from hexhub.runtime.passwords import Passwords
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from tests.hexhub.hubs import ERLANG, Person, TestHub
 from tests.hexhub.packages import docs, package
 

@@ -13,7 +13,7 @@ import pytest
 from hexhub import config
 from hexhub.node import background_tasks
 from hexhub.schema import CachedFile
-from hexhub.storage import local
+from hexhub.storage.disk import local
 from tests.hexhub.cli.route_checks import check_storage
 from tests.hexhub.packages import package
 

@@ -8,7 +8,7 @@ import pytest
 
 import hexhub
 from hexhub.storage.damage import Damaged
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage.object_io import put
 
@@ -25,7 +25,7 @@ def modules_with(word):
 
 def backend_classes():
     """The classes that store objects, and their subclasses."""
-    trees = [ast.parse(path.read_text()) for path in (SOURCE / "storage").glob("*.py")]
+    trees = [ast.parse(path.read_text()) for path in (SOURCE / "storage").rglob("*.py")]
     classes = [node for tree in trees for node in tree.body if isinstance(node, ast.ClassDef)]
     return {
         each.name

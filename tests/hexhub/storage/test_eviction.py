@@ -3,8 +3,8 @@
 import pytest
 
 from hexhub.storage import replica_cache
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.local import LocalStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool

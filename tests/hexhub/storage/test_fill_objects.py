@@ -13,7 +13,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.node import components
 from hexhub.schema import CachedFile
 from hexhub.sites.shared.membership import cluster_changes
-from hexhub.storage import disk_reserve
+from hexhub.storage.disk import disk_reserve
 from hexhub.tasks import fill_objects
 from hexhub.tasks.fill_objects import LOST_AFTER_S, FillObjects
 from tests.hexhub.cli.commands import operated

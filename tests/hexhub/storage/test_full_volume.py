@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from hexhub.findings.node import check_health
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 
 
 async def test_full_volume_is_not_writable_until_it_has_space(tmp_path, monkeypatch):
@@ -16,7 +16,7 @@ async def test_full_volume_is_not_writable_until_it_has_space(tmp_path, monkeypa
 
 
 async def test_the_finding_for_a_full_volume_names_the_cause_and_the_procedure(hub, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.local.FREE_BYTES_MIN", 1 << 62)
+    monkeypatch.setattr("hexhub.storage.disk.local.FREE_BYTES_MIN", 1 << 62)
     response = await hub.nobody.get("/health")
     findings = check_health({"status": response.status, "body": response.value})
     (finding,) = (each for each in findings if "the storage volume is full" in repr(each))

@@ -19,9 +19,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from hexhub.errors import NotFound, StorageFull, StorageReadOnly
-from hexhub.storage import Spooled, group_commit, journal
-from hexhub.storage.file_system import FileSystem
-from hexhub.storage.local import LocalStorage
+from hexhub.storage import Spooled
+from hexhub.storage.disk import group_commit, journal
+from hexhub.storage.disk.file_system import FileSystem
+from hexhub.storage.disk.local import LocalStorage
 from tests.support.polling import eventually
 
 NUMBERS = itertools.count()
@@ -437,7 +438,7 @@ async def test_an_idle_journal_is_flushed(tmp_path: Path, monkeypatch: pytest.Mo
 async def test_objects_bypass_the_journal_without_syncfs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hexhub.storage.file_system.SYNCFS_TYPES", {})
+    monkeypatch.setattr("hexhub.storage.disk.file_system.SYNCFS_TYPES", {})
     storage = opened(tmp_path)
     checksums = await put(storage, tmp_path, *BODIES)
     assert journals(tmp_path) == []

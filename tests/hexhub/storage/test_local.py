@@ -15,8 +15,9 @@ from typing import Any
 import pytest
 
 from hexhub.errors import NotFound, StorageFull, TooLarge, Unavailable
-from hexhub.storage import Spooled, local
-from hexhub.storage.local import LocalStorage
+from hexhub.storage import Spooled
+from hexhub.storage.disk import local
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.spool import FLUSH_AT, Spool
 
 DAY_S = 24 * 3600.0

@@ -10,7 +10,8 @@ from contextlib import suppress
 import pytest
 
 from hexhub.backup.folder import MARKERS, BackupFolder
-from hexhub.storage import marker_files, ownership
+from hexhub.storage import ownership
+from hexhub.storage.disk import marker_files
 
 CLAIM = b'{"cluster": "ours"}'
 

@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.migrate import MigrationReport, migrate
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
@@ -127,7 +127,7 @@ async def test_the_command_only_reads_a_read_only_storage(s3_server, tmp_path, t
     os.utime(storage, (0, 0))  # permissions would not stop root
     environ = {name.upper(): text for name, text in settings(s3_server, bucket.name).items()}
     environ |= {"DATA_DIR": str(tmp_path / "data"), "STORAGE_PATH": str(storage)}
-    with patch("hexhub.storage.local.is_read_only", return_value=True):
+    with patch("hexhub.storage.disk.local.is_read_only", return_value=True):
         output = await asyncio.to_thread(run, "storage", "migrate", "--to", to, environ=environ)
     assert (output.code, storage.stat().st_mtime) == (code, 0), output
     assert "1 copied" in output.out if to == "s3" else "is not writable" in output.err

@@ -14,7 +14,7 @@ import pytest
 from cluster import NoQuorum
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.storage import peers
-from hexhub.storage.local import Damaged
+from hexhub.storage.disk.local import Damaged
 from tests.hexhub.storage.maintenance import unreadable
 from tests.hexhub.storage.object_io import inaccessible
 from tests.hexhub.storage.peer_nodes import storage_nodes

@@ -19,8 +19,8 @@ from aiohttp import ClientSession
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage import s3, s3_client
 from hexhub.storage.backends import backend_of
+from hexhub.storage.disk.local import Damaged, LocalStorage
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.local import Damaged, LocalStorage
 from hexhub.storage.s3 import PART, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub import hubs

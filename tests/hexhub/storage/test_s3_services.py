@@ -6,7 +6,8 @@ import pytest
 
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.storage import disk_reserve, s3, s3_client
+from hexhub.storage import s3, s3_client
+from hexhub.storage.disk import disk_reserve
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import Archived, S3Storage

@@ -9,7 +9,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety, storage_sharing
-from hexhub.storage import disk_reserve, ownership
+from hexhub.storage import ownership
+from hexhub.storage.disk import disk_reserve
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.s3_settings import settings

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hexhub.storage.space_forecast import SpaceForecast
+from hexhub.storage.disk.space_forecast import SpaceForecast
 
 GIB, DAY_S = 1 << 30, 86400
 

@@ -26,7 +26,7 @@ from hexhub.sites.operator.framework.error_details import explain_error
 from hexhub.sites.operator.framework.specs import check_parameters, spec_of
 from hexhub.sites.operator.framework.suggestions import add_suggestions
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.storage.disk_reserve import caching_on_request
+from hexhub.storage.disk.disk_reserve import caching_on_request
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""

@@ -24,7 +24,7 @@ from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage import location_state
 from hexhub.storage.backends import is_caching_paused, layers_of
-from hexhub.storage.disk_reserve import caching_on_request
+from hexhub.storage.disk.disk_reserve import caching_on_request
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import IntegrityReport

@@ -36,7 +36,7 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipel
 from hexhub.sites.operator.framework.specs import JSON, Query, Scope, Spec
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import upstreams
-from hexhub.storage.disk_reserve import caching_on_request
+from hexhub.storage.disk.disk_reserve import caching_on_request
 
 routes = Routes(operator_pipeline)
 

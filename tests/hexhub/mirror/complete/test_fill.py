@@ -9,7 +9,7 @@ from aiohttp.web import Response
 from hexhub.domain.core import cluster_version
 from hexhub.errors import MemberTooOld
 from hexhub.schema import FillFailure
-from hexhub.storage import disk_reserve
+from hexhub.storage.disk import disk_reserve
 from tests.hexhub.mirror.complete.fills import (
     FILES,
     configure,

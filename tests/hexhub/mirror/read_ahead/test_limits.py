@@ -9,7 +9,7 @@ from aiohttp.web import Response
 from hexhub.domain.core import cluster_version
 from hexhub.mirror.background.allowance import REQUEST_COST
 from hexhub.mirror.client.connection_slots import ConnectionSlots
-from hexhub.storage import disk_reserve
+from hexhub.storage.disk import disk_reserve
 from tests.hexhub.mirror.read_ahead.walks import (
     NEW,
     WALKED,

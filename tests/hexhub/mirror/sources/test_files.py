@@ -27,7 +27,7 @@ async def test_file_is_a_download_and_is_served_without_its_origin(world):
 
 async def test_a_file_leaves_the_space_for_publishing(world, monkeypatch):
     world.origin.files["/acme/tool"] = b"tool"
-    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
     response = await world.get("acme/tool")
     assert (response.status, b"caching is paused" in response.body) == (503, True)
 

@@ -216,7 +216,7 @@ async def test_prefetch_works_without_the_public_mirror(world):
 
 
 async def test_prefetch_works_while_caching_is_paused(world, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.disk_reserve.free_bytes", lambda folder: 100 << 20)
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
     commit = world.origin.repository("acme/lib").commit({"a": b""})
     lock = world.folder / "mix.lock"
     lock.write_text(f'%{{"lib": {{:git, "{world.origin.url}/acme/lib.git", "{commit}", []}}}}')

@@ -24,9 +24,9 @@ from threading import Thread
 import structlog
 
 from cluster import lock
-from hexhub.storage import journal
-from hexhub.storage.file_system import FileSystem
-from hexhub.storage.journal import Journal
+from hexhub.storage.disk import journal
+from hexhub.storage.disk.file_system import FileSystem
+from hexhub.storage.disk.journal import Journal
 
 OBJECT_MAX = 256 * 1024
 """Larger objects take longer to write twice than to sync."""

@@ -32,13 +32,14 @@ from cachetools import FIFOCache
 
 from cluster import DataInUse
 from hexhub.errors import NotFound
-from hexhub.storage import Spooled, marker_files
+from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged as Damaged
-from hexhub.storage.disk_errors import is_unreadable, translate_write_error
-from hexhub.storage.disk_reserve import DiskReserve, cache_purpose
-from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
+from hexhub.storage.disk import marker_files
+from hexhub.storage.disk.disk_errors import is_unreadable, translate_write_error
+from hexhub.storage.disk.disk_reserve import DiskReserve, cache_purpose
+from hexhub.storage.disk.group_commit import OBJECT_MAX, GroupCommit
+from hexhub.storage.disk.write_check import WriteCheck
 from hexhub.storage.guard import Guard
-from hexhub.storage.write_check import WriteCheck
 
 P = ParamSpec("P")
 T = TypeVar("T")
