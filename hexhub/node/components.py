@@ -41,8 +41,8 @@ from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
-from hexhub.storage.s3 import Bucket, ReadOnlyBucket, S3Storage
-from hexhub.storage.s3_diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
+from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
+from hexhub.storage.s3.storage import Bucket, ReadOnlyBucket, S3Storage
 from hexhub.storage.spool import Spool
 
 JOURNALS = "arriving"

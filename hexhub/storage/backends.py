@@ -17,7 +17,7 @@ from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 
 
 def adapt(storage: Storage) -> Storage:

@@ -15,7 +15,7 @@ from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_reserve import Purpose
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 
 WARNING_INTERVAL_S = 300.0

@@ -14,7 +14,7 @@ from hexhub.errors import NotFound, Unavailable
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.peers import PeerStorage
-from hexhub.storage.s3 import S3Blob, S3Storage
+from hexhub.storage.s3.storage import S3Blob, S3Storage
 
 MEMBER_MARKERS = ".hexhub-members"
 """Separate from the ownership markers, whose presence means that a storage is in use."""

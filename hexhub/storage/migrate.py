@@ -15,7 +15,7 @@ from hexhub.errors import HubError, NotFound
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 from hexhub.storage.verified_copy import copy_object
 

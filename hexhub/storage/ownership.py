@@ -37,7 +37,7 @@ from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.disk.marker_files import OWNER as OWNER, WRITER
 from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 
 if TYPE_CHECKING:
     from hexhub.storage.custom import CustomStorage

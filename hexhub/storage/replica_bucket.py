@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import ReplicaCache
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 
 

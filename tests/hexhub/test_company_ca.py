@@ -15,7 +15,7 @@ from hexhub import config
 from hexhub.node import background_tasks, components
 from hexhub.outbound import trust_store
 from hexhub.schema import Delivery
-from hexhub.storage import s3_client
+from hexhub.storage.s3 import client as s3_client
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import Node
 from tests.hexhub.http import certificates

@@ -14,7 +14,7 @@ from aiohttp.test_utils import RawTestServer
 
 import hexhub
 from hexhub.outbound.http_client import Client, NotAllowed, is_public, proxy_for
-from hexhub.storage.s3_client import Bucket, new_client
+from hexhub.storage.s3.client import Bucket, new_client
 from tests.hexhub.http import certificates
 
 

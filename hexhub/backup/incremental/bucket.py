@@ -9,9 +9,9 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from hexhub.backup.incremental.backend import BLOBS, Backend, BlobKey
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import NotFound, Unavailable
-from hexhub.storage import s3_client
-from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
-from hexhub.storage.s3_diagnosis import BACKUP_SETTINGS
+from hexhub.storage.s3 import client as s3_client
+from hexhub.storage.s3.diagnosis import BACKUP_SETTINGS
+from hexhub.storage.s3.storage import Bucket, S3Blob, S3Storage
 
 
 class BucketUnavailable(Unavailable):

@@ -19,7 +19,7 @@ from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.derived import time_slices
 from hexhub.runtime.task_runner import for_each
-from hexhub.storage.s3 import DELETE_BATCH_SIZE
+from hexhub.storage.s3.storage import DELETE_BATCH_SIZE
 
 T = TypeVar("T")
 RETAIN_ALL = timedelta(hours=24)

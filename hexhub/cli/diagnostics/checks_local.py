@@ -21,7 +21,7 @@ from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
 from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
-from hexhub.storage.s3_client import check_extra
+from hexhub.storage.s3.client import check_extra
 
 DISK_WARN = 5 << 30
 DISK_BAD = 64 << 20

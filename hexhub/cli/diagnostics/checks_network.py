@@ -105,7 +105,7 @@ def check_bucket(config: Config) -> Iterator[Finding]:
 async def _try_bucket(config: Config) -> tuple[bool, bool]:
     """Probe the bucket. Return whether deletions are permanent, and whether the region is wrong."""
     from hexhub.node import components
-    from hexhub.storage.s3 import S3Storage
+    from hexhub.storage.s3.storage import S3Storage
 
     storage = await S3Storage.connect(components.bucket_of(config))
     try:

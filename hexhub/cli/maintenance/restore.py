@@ -184,7 +184,7 @@ def _opens(header: Header, root: bytes) -> bool:
 async def _check_storage(config: Config, referenced: references.References) -> references.Shortfall:
     """Only read the storage: opening it would modify the files of the previous hub."""
     from hexhub.node import components
-    from hexhub.storage.s3 import S3Storage
+    from hexhub.storage.s3.storage import S3Storage
 
     def report(reference: references.Reference) -> None:
         warn(f"missing from the storage: {reference.label} ({reference.checksum.hex()})")
@@ -228,7 +228,7 @@ def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> No
 async def _check_destination(config: Config, backup: read.Summary) -> None:
     """Fail while the previous data is still in place, if the backup could not be written."""
     from hexhub.node import components
-    from hexhub.storage.s3 import ReadOnlyBucket, S3Storage
+    from hexhub.storage.s3.storage import ReadOnlyBucket, S3Storage
 
     if config.storage_type != "local":
         bucket = await S3Storage.connect(components.bucket_of(config))

@@ -268,7 +268,7 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
     from hexhub.node import components
     from hexhub.storage.disk.local import LocalStorage, is_read_only
     from hexhub.storage.migrate import MigrationReport, migrate
-    from hexhub.storage.s3 import S3Storage
+    from hexhub.storage.s3.storage import S3Storage
     from hexhub.storage.spool import Spool
 
     config = options.config

@@ -15,7 +15,7 @@ from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
 from hexhub.runtime import allocator
-from hexhub.storage.s3_client import check_extra
+from hexhub.storage.s3.client import check_extra
 
 
 @click.command(cls=Command, target=DATA_DIR)

@@ -33,8 +33,8 @@ from hexhub.node.mirrors import key_loader, upstream_settings
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.s3 import S3Storage
-from hexhub.storage.s3_client import check_extra
+from hexhub.storage.s3.client import check_extra
+from hexhub.storage.s3.storage import S3Storage
 
 PAGE = "reference/upgrade-notes.md"
 SHOWN_MAX = 50

@@ -8,7 +8,7 @@ import pytest
 from hexhub.backup.incremental.bucket import connect
 from hexhub.domain.operations import backups
 from hexhub.schema import Release
-from hexhub.storage import s3_client
+from hexhub.storage.s3 import client as s3_client
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.storage import buckets

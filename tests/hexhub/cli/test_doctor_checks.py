@@ -21,7 +21,7 @@ from hexhub.findings import cluster
 from hexhub.findings.finding import Finding
 from hexhub.formats.crypto import signing_key
 from hexhub.node.check_inputs import CheckInputs
-from hexhub.storage import s3_client
+from hexhub.storage.s3 import client as s3_client
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.doctor_settings import settings

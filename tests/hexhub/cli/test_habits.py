@@ -164,7 +164,7 @@ async def test_s3_storage_without_its_extra_reports_the_missing_extra(
     command: str, tmp_path: Path
 ) -> None:
     bucket = {"STORAGE_TYPE": "s3", "S3_BUCKET": "hub", "DATA_DIR": str(tmp_path)}
-    with patch("hexhub.storage.s3_client.find_spec", return_value=None):
+    with patch("hexhub.storage.s3.client.find_spec", return_value=None):
         output = run(*command.split(), environ=bucket)
     assert output.code == 1
     assert output.err.startswith(

@@ -13,7 +13,7 @@ import pytest
 from cluster.lock import hold_lock
 from hexhub.config import service_paths
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from tests.hexhub.cli.commands import operated, run
 
 pytestmark = [

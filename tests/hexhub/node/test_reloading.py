@@ -17,7 +17,7 @@ from hexhub.hub import Hub
 from hexhub.node.reloading import SettingsReloader, apply
 from hexhub.sites import web
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.telemetry import logs
 from tests.hexhub import hubs
 from tests.hexhub.mirrors import Pair

@@ -22,7 +22,7 @@ from aiohttp.web import BaseRequest, Response, Server, ServerRunner, StreamRespo
 from moto.moto_server.werkzeug_app import MotoRequestHandler, create_backend_app
 from werkzeug.serving import make_server
 
-from hexhub.storage.s3 import PROBE_INTERVAL_S, Bucket, S3Storage
+from hexhub.storage.s3.storage import PROBE_INTERVAL_S, Bucket, S3Storage
 
 CODES = {
     404: "NoSuchUpload",

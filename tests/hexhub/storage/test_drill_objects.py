@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 from hexhub.backup.restore import FileBackup
-from hexhub.storage import s3
 from hexhub.storage.backends import layers_of
+from hexhub.storage.s3 import storage as s3
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.maintenance import publish, run_task

@@ -14,8 +14,8 @@ from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.node import storage_tasks
 from hexhub.runtime.task_runner import Task
-from hexhub.storage import s3, s3_client
 from hexhub.storage.disk import disk_reserve
+from hexhub.storage.s3 import client as s3_client, storage as s3
 from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings
 from tests.hexhub.cli.commands import operated

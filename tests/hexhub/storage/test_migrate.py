@@ -15,7 +15,7 @@ import pytest
 
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.migrate import MigrationReport, migrate
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.packages import package

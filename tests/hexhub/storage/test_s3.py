@@ -17,11 +17,11 @@ import pytest
 from aiohttp import ClientSession
 
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.storage import s3, s3_client
 from hexhub.storage.backends import backend_of
 from hexhub.storage.disk.local import Damaged, LocalStorage
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.s3 import PART, S3Storage
+from hexhub.storage.s3 import client as s3_client, storage as s3
+from hexhub.storage.s3.storage import PART, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package

@@ -15,8 +15,8 @@ from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.node.components import backup_bucket_of, bucket_of
-from hexhub.storage import s3_client, s3_diagnosis
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3 import client as s3_client, diagnosis
+from hexhub.storage.s3.storage import S3Storage
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.hexhub.storage.buckets import probe
 from tests.ports import free_port
@@ -266,6 +266,6 @@ async def test_a_past_cause_does_not_explain_a_later_failure(connect, monkeypatc
 
 def test_every_named_setting_exists(tmp_path):
     known = {setting.name for setting in describe(load({}, checkout=tmp_path))}
-    named = set(re.findall(r"\b(?:AWS|S3|HEXHUB)_[A-Z0-9_]+", inspect.getsource(s3_diagnosis)))
+    named = set(re.findall(r"\b(?:AWS|S3|HEXHUB)_[A-Z0-9_]+", inspect.getsource(diagnosis)))
     assert named - known == set()
-    assert s3_diagnosis.STORAGE_SETTINGS.keys() == s3_diagnosis.BACKUP_SETTINGS.keys()
+    assert diagnosis.STORAGE_SETTINGS.keys() == diagnosis.BACKUP_SETTINGS.keys()

@@ -12,7 +12,7 @@ import pytest
 
 from hexhub.config import load
 from hexhub.node import components
-from hexhub.storage.s3 import PART, Bucket, S3Storage
+from hexhub.storage.s3.storage import PART, Bucket, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.object_io import put, read

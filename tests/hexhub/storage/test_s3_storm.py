@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.storage import s3_client
+from hexhub.storage.s3 import client as s3_client
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package

@@ -149,7 +149,7 @@ async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_ser
 
 
 async def test_an_outage_or_a_dead_member_is_not_verified(cluster, s3_server, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.s3_client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
     s3 = await bucket_settings(s3_server)
     async with buckets.faulty(s3_server) as (proxy, faults):
         first, second, third = await cluster.form(s3, s3, settings(proxy, s3["s3_bucket"]))
@@ -171,7 +171,7 @@ async def test_an_outage_or_a_dead_member_is_not_verified(cluster, s3_server, mo
 async def test_a_reconfigured_member_refuses_uploads_until_it_is_verified(
     cluster, s3_server, monkeypatch
 ):
-    monkeypatch.setattr("hexhub.storage.s3_client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
     s3 = await bucket_settings(s3_server)
     async with buckets.faulty(s3_server) as (proxy, faults):
         (first,) = await cluster.form(settings(proxy, s3["s3_bucket"]))

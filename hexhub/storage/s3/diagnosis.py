@@ -15,7 +15,7 @@ from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from hexhub.storage.s3_client import Bucket, error_code
+from hexhub.storage.s3.client import Bucket, error_code
 
 
 class Diagnosis(NamedTuple):

@@ -23,7 +23,7 @@ from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged
 from hexhub.storage.disk.local import MARKERS, OBJECT_NAME
 from hexhub.storage.guard import Guard
-from hexhub.storage.s3_client import (
+from hexhub.storage.s3.client import (
     MISSING,
     PERMANENT_ERRORS,
     Bucket,
@@ -32,14 +32,14 @@ from hexhub.storage.s3_client import (
     is_rejection,
     new_client,
 )
-from hexhub.storage.s3_diagnosis import (
+from hexhub.storage.s3.diagnosis import (
     REGION_ERRORS,
     STORAGE_SETTINGS,
     Diagnosis,
     diagnose,
     is_head_response,
 )
-from hexhub.storage.s3_versions import erase_versions, is_delete_marker, reports_versioning
+from hexhub.storage.s3.versions import erase_versions, is_delete_marker, reports_versioning
 
 __all__ = ["Archived", "Bucket", "ReadOnlyBucket", "S3Blob", "S3Storage"]
 
