@@ -60,8 +60,8 @@ from hexhub.schema import PUBLIC
 from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.backlog import Backlogs
+from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.disk.space_forecast import SpaceForecast
-from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks.clock_skew import ClockSkew

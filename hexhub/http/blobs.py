@@ -13,7 +13,7 @@ from hexhub.errors import Unavailable
 from hexhub.http import conditional, sendfile
 from hexhub.storage import Blob, Storage
 from hexhub.storage.backends import backend_of
-from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.caches.memory import SmallBlobs
 
 SMALL = 256 * 1024
 """Objects up to this size are sent from memory."""

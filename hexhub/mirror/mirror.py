@@ -84,7 +84,7 @@ from hexhub.storage.damage import Damaged
 if TYPE_CHECKING:
     from cluster import Store
     from hexhub.storage import Storage
-    from hexhub.storage.memory import SmallBlobs
+    from hexhub.storage.caches.memory import SmallBlobs
 
 T = TypeVar("T")
 

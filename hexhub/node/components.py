@@ -31,16 +31,17 @@ from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound.http_client import Client
 from hexhub.repositories.image_proxy import ImageProxy
-from hexhub.storage import Storage, replica_cache
+from hexhub.storage import Storage
 from hexhub.storage.backends import adapt, layers_of
 from hexhub.storage.backfill import Backfill
+from hexhub.storage.caches import replica_cache
+from hexhub.storage.caches.hybrid import HybridStorage
+from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.s3.storage import Bucket, ReadOnlyBucket, S3Storage
 from hexhub.storage.spool import Spool

@@ -37,7 +37,7 @@ from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
-from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 
 

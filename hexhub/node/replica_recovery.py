@@ -14,8 +14,8 @@ from hexhub.domain.core import objects
 from hexhub.errors import NotFound
 from hexhub.node import components
 from hexhub.schema import schema
-from hexhub.storage import replica_cache
 from hexhub.storage.backends import adapt, backend_of, layers_of
+from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import Damaged, LocalStorage
 from hexhub.storage.spool import Spool
 

@@ -18,10 +18,10 @@ from hexhub.derived.node_state import NodeState
 from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member import MemberDisk
 from hexhub.storage.pair import Backend, StoragePair
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import client as s3_client
 from hexhub.storage.spool import Spool
 from hexhub.tasks.storage_migration import StorageMigration

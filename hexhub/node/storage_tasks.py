@@ -10,8 +10,8 @@ from functools import partial
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
-from hexhub.storage import replica_cache
 from hexhub.storage.backends import layers_of, replica_cache_of
+from hexhub.storage.caches import replica_cache
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 from hexhub.tasks.fill_objects import FillObjects
 

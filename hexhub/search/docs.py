@@ -40,7 +40,7 @@ from hexhub.search import sources
 from hexhub.search.fetch_queue import FetchQueue
 from hexhub.search.fulltext import entries
 from hexhub.search.fulltext.index import Index, IndexedPackage, Results
-from hexhub.storage.replica_cache import bulk_reads
+from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.unpacked import PackCache
 
 if TYPE_CHECKING:

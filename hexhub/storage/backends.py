@@ -9,14 +9,14 @@ from typing import NamedTuple
 
 from hexhub.errors import StorageFull
 from hexhub.storage import Storage
+from hexhub.storage.caches.hybrid import HybridStorage
+from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3.storage import S3Storage
 
 

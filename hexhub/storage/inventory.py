@@ -15,8 +15,8 @@ import msgspec
 from cluster import ClusterError
 from hexhub.clock import Clock
 from hexhub.errors import Unavailable
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.replica_cache import ReplicaCache
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams

@@ -34,6 +34,7 @@ from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled
+from hexhub.storage.caches.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.disk.disk_errors import is_disk_error, is_unreadable
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.disk.group_commit import OBJECT_MAX
@@ -41,7 +42,6 @@ from hexhub.storage.disk.local import Damaged, LocalBlob, LocalStorage
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.inventory import Inventory
 from hexhub.storage.reachability import Reachability
-from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing

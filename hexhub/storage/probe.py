@@ -12,8 +12,8 @@ from cluster import ClusterError
 from hexhub.errors import HubError
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Storage
+from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.guard import scratch_object
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.spool import Spool
 
 STEP_S = 20.0

@@ -16,11 +16,11 @@ from typing import TypeVar
 from hexhub.errors import HubError, NotFound, TooLarge
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.backends import layers_of
+from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.local import StoredBlob
 from hexhub.storage.peers import NoRoomToFetch
-from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
 
 T = TypeVar("T")

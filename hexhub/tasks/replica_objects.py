@@ -16,8 +16,8 @@ from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.damage import Damaged
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 from hexhub.timings import Timings
 

@@ -17,7 +17,7 @@ from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
 from hexhub.sandbox.secret_scan.scanner import Finding
 from hexhub.schema import Release, SecretFinding, SecretScan
-from hexhub.storage.replica_cache import bulk_reads
+from hexhub.storage.caches.replica_cache import bulk_reads
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -21,9 +21,9 @@ from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.schema import CachedFile, SourceFile
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
+from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.damage import Damaged, Problem
 from hexhub.storage.disk.disk_reserve import Purpose
-from hexhub.storage.replica_cache import bulk_reads
 
 SCRUB_INTERVAL_S = 3600
 SCRUB_BYTES_PER_S = 4 << 20

@@ -31,7 +31,7 @@ from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.node.components import bucket_of
 from hexhub.node.mirrors import key_loader, upstream_settings
 from hexhub.schema import schema
-from hexhub.storage import replica_cache
+from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.client import check_extra
 from hexhub.storage.s3.storage import S3Storage

@@ -63,7 +63,7 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
-from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.caches.memory import SmallBlobs
 
 T = TypeVar("T")
 FETCHES_MAX = 1000

@@ -30,10 +30,10 @@ from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Spooled, Storage, open_referenced
+from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.caches.unstored import HELD_FOR_S, OpenFile
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose, updating_registry
-from hexhub.storage.memory import SmallBlobs
-from hexhub.storage.unstored import HELD_FOR_S, OpenFile
 
 
 class FileStorer:

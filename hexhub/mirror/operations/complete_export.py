@@ -22,7 +22,7 @@ from hexhub.runtime.task_runner import for_each
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.backends import layers_of
-from hexhub.storage.replica_cache import bulk_reads
+from hexhub.storage.caches.replica_cache import bulk_reads
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror

@@ -31,7 +31,7 @@ from hexhub.schema import CachedFile, FileAdmission
 
 if TYPE_CHECKING:
     from hexhub.storage import Storage
-    from hexhub.storage.memory import SmallBlobs
+    from hexhub.storage.caches.memory import SmallBlobs
 
 T = TypeVar("T")
 

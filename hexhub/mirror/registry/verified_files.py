@@ -39,7 +39,7 @@ from hexhub.schema import CachedFile, FileAdmission
 
 if TYPE_CHECKING:
     from hexhub.storage import Storage
-    from hexhub.storage.memory import SmallBlobs
+    from hexhub.storage.caches.memory import SmallBlobs
 
 DOCUMENT_SIZE_MAX = 8 * 1024 * 1024
 ABSENCE_PROOF_AGE = timedelta(seconds=60)

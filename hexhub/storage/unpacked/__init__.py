@@ -22,8 +22,8 @@ from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Storage
+from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.damage import Damaged
-from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unpacked import archives
 from hexhub.storage.unpacked.pack import File, Pack, PackedFile
 

@@ -16,7 +16,7 @@ from hexhub.errors import CannotStart
 from hexhub.hub import Hub
 from hexhub.node.reloading import SettingsReloader, apply
 from hexhub.sites import web
-from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.telemetry import logs
 from tests.hexhub import hubs

@@ -13,10 +13,10 @@ from cluster import Member
 from cluster.transport.handshake import Address, Hello
 from cluster.transport.streams import Streams
 from hexhub.storage import Spooled
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 from tests.support.clock import ManualClock
 

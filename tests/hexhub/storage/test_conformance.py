@@ -11,8 +11,8 @@ import pytest
 
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled, Storage
+from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.probe import probe
 from hexhub.storage.s3.storage import PART, S3Storage
 from hexhub.storage.spool import Spool

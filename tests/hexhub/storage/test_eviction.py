@@ -2,10 +2,10 @@
 
 import pytest
 
-from hexhub.storage import replica_cache
+from hexhub.storage.caches import replica_cache
+from hexhub.storage.caches.hybrid import HybridStorage
+from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 from hexhub.tasks import replica_objects

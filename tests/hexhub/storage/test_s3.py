@@ -18,8 +18,8 @@ from aiohttp import ClientSession
 
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.backends import backend_of
+from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.disk.local import Damaged, LocalStorage
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.s3 import client as s3_client, storage as s3
 from hexhub.storage.s3.storage import PART, S3Storage
 from hexhub.storage.spool import Spool

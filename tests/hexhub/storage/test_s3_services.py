@@ -6,9 +6,9 @@ import pytest
 
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.errors import CannotStart, Unavailable
+from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk import disk_reserve
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import client as s3_client, storage as s3
 from hexhub.storage.s3.storage import Archived, S3Storage
 from hexhub.storage.spool import Spool

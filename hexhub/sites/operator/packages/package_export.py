@@ -24,8 +24,8 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import BYTES, Query, Scope, Spec, json_response
 from hexhub.sites.shared.projects import projects_locks
 from hexhub.storage import open_referenced
+from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.damage import Damaged
-from hexhub.storage.replica_cache import bulk_reads
 
 EXPORT = {"export": str, "repository": str}
 

@@ -16,7 +16,7 @@ from hexhub.formats.packages import tarball
 from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.runtime.task_runner import for_each
 from hexhub.search.query import stems
-from hexhub.storage.replica_cache import bulk_reads
+from hexhub.storage.caches.replica_cache import bulk_reads
 
 if TYPE_CHECKING:
     from cluster import Store

@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.errors import StorageFull
 from hexhub.storage import Spooled
-from hexhub.storage.unstored import OpenFile, UnstoredFiles
+from hexhub.storage.caches.unstored import OpenFile, UnstoredFiles
 from tests.hexhub.mirror.release_checks import open_world, settle
 from tests.support.packages import tarball
 

@@ -19,8 +19,8 @@ from typing import NamedTuple
 from hexhub.clock import Clock
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled
+from hexhub.storage.caches.eviction import FindMissing, evictable
 from hexhub.storage.disk.local import Damaged, LocalBlob, LocalStorage
-from hexhub.storage.eviction import FindMissing, evictable
 
 DIRECTORY = "replica-cache"
 IN_USE_S = 10.0

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable
 
+from hexhub.storage.caches.hybrid import HybridStorage
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.fetch_queue import FetchQueue
-from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 

@@ -11,7 +11,8 @@ import structlog
 
 from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.runtime.single_flight import SingleFlight
-from hexhub.storage import Blob, Spooled, eviction
+from hexhub.storage import Blob, Spooled
+from hexhub.storage.caches import eviction
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_reserve import Purpose
 from hexhub.storage.disk.local import LocalStorage

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cachetools import LRUCache
 
 from hexhub.storage import Blob, Storage, open_referenced
-from hexhub.storage.unstored import UnstoredFiles
+from hexhub.storage.caches.unstored import UnstoredFiles
 
 MEMORY_MAX = 64 * 1024 * 1024
 

@@ -1,0 +1,1 @@
+"""Disposable copies of objects, on disk or in memory, and their eviction."""
