@@ -41,7 +41,7 @@ from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.s3.storage import Bucket, ReadOnlyBucket, S3Storage
 from hexhub.storage.spool import Spool

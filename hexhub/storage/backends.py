@@ -16,7 +16,7 @@ from hexhub.storage.custom import CustomStorage
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.s3.storage import S3Storage
 
 

@@ -20,7 +20,7 @@ from hexhub.errors import HubError, StorageFull
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 
 SETTLE_S = 0.5
 """Delay before fetching a new object, which the publishing node is probably already sending."""

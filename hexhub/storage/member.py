@@ -13,7 +13,7 @@ from typing import Protocol
 from hexhub.errors import NotFound, Unavailable
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled, Storage
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.s3.storage import S3Blob, S3Storage
 
 MEMBER_MARKERS = ".hexhub-members"

@@ -26,7 +26,7 @@ from hexhub.storage.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.fetch_queue import FetchQueue
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 
 INTERVAL_S = 10.0
 """Also limits the copying of one run, so that a long backlog does not delay the other steps."""

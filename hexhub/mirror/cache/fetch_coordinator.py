@@ -35,7 +35,7 @@ from hexhub.mirror.cache.peer_channel import Channel
 from hexhub.mirror.client.progress import Progress
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
-from hexhub.storage.stream_pool import StreamPool
+from hexhub.storage.peers.stream_pool import StreamPool
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:

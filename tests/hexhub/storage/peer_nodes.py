@@ -16,7 +16,7 @@ from hexhub.storage import Spooled
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.spool import Spool
 from tests.support.clock import ManualClock
 

@@ -9,7 +9,7 @@ from hexhub.backup import read
 from hexhub.errors import Unavailable
 from hexhub.schema import CachedFile
 from hexhub.storage.backends import backend_of
-from hexhub.storage.inventory import Inventory
+from hexhub.storage.peers.inventory import Inventory
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package

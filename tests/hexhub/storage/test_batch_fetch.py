@@ -8,11 +8,11 @@ import pytest
 
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.formats.crypto.checksum import sha256
-from hexhub.storage import peers
 from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.journal import Journal
+from hexhub.storage.peers import storage as peers
 from tests.hexhub.storage.peer_nodes import RESERVE, storage_nodes
 
 SMALL = [os.urandom(1000) for _ in range(40)]

@@ -13,8 +13,8 @@ import pytest
 
 from cluster import NoQuorum
 from hexhub.errors import NotFound, StorageFull, Unavailable
-from hexhub.storage import peers
 from hexhub.storage.disk.local import Damaged
+from hexhub.storage.peers import storage as peers
 from tests.hexhub.storage.maintenance import unreadable
 from tests.hexhub.storage.object_io import inaccessible
 from tests.hexhub.storage.peer_nodes import storage_nodes

@@ -7,7 +7,7 @@ import pytest
 
 from cluster import NoQuorum
 from hexhub.sites.shared.operations import health_checks
-from hexhub.storage import reachability
+from hexhub.storage.peers import reachability
 from tests.hexhub.storage.peer_nodes import storage_nodes
 
 

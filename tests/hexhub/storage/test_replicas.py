@@ -11,9 +11,10 @@ from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
 from hexhub.sites.shared.membership.cluster_objects import ObjectCopy
-from hexhub.storage import open_referenced, peers
+from hexhub.storage import open_referenced
 from hexhub.storage.backends import backend_of
 from hexhub.storage.caches import replica_cache
+from hexhub.storage.peers import storage as peers
 from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import backdate

@@ -11,7 +11,8 @@ import msgspec
 import pytest
 
 from hexhub.errors import StorageFull
-from hexhub.storage import Spooled, peers, stream_pool
+from hexhub.storage import Spooled
+from hexhub.storage.peers import storage as peers, stream_pool
 from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 
 

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from hexhub.storage.stream_pool import StreamPool
+from hexhub.storage.peers.stream_pool import StreamPool
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import Unavailable
 from hexhub.schema import CachedFile, SourceFile
-from hexhub.storage.inventory import Inventory, scarce
+from hexhub.storage.peers.inventory import Inventory, scarce
 
 POLL_MIN_S = 0.2
 POLL_MAX_S = 5.0

@@ -16,7 +16,7 @@ from hexhub.errors import StateConflict, Unavailable
 from hexhub.node import app
 from hexhub.schema import AuditRecord, CachedFile
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety
-from hexhub.storage import peers, reachability
+from hexhub.storage.peers import reachability, storage as peers
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package

@@ -19,7 +19,7 @@ import structlog
 
 from cluster import ClusterError, Member
 from hexhub.clock import Clock
-from hexhub.storage.stream_pool import StreamPool
+from hexhub.storage.peers.stream_pool import StreamPool
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams

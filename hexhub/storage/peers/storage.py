@@ -40,10 +40,10 @@ from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.local import Damaged, LocalBlob, LocalStorage
 from hexhub.storage.fetch_queue import FetchQueue
-from hexhub.storage.inventory import Inventory
-from hexhub.storage.reachability import Reachability
+from hexhub.storage.peers.inventory import Inventory
+from hexhub.storage.peers.reachability import Reachability
+from hexhub.storage.peers.stream_pool import StreamPool
 from hexhub.storage.spool import Spool
-from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:

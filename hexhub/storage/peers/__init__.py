@@ -1,0 +1,1 @@
+"""Replication of local storage between members: quorum writes, fetches and their protocol."""
