@@ -12,7 +12,7 @@ from pathlib import Path
 
 from hexhub.backup import Header
 from hexhub.errors import NotFound
-from hexhub.storage.ledger import FIRST_EPOCH
+from hexhub.storage.ownership.ledger import FIRST_EPOCH
 
 STAMP = "%Y%m%dT%H%M%SZ"
 INCOMPLETE = "-incomplete"

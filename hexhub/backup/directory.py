@@ -22,8 +22,8 @@ from hexhub.backup.threads import run_in_thread
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import describe
-from hexhub.storage import ownership
-from hexhub.storage.fence import Destination
+from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership.fence import Destination
 
 MEMBER = "member-"
 """Each voter that uses the directory has a marker. Paths do not reveal whether it is shared."""

@@ -8,9 +8,9 @@ from cluster import Node
 from hexhub.backup import copied_tables
 from hexhub.clock import Clock
 from hexhub.errors import StateConflict
-from hexhub.storage import location_state, ownership
-from hexhub.storage.fence import Destination
-from hexhub.storage.ownership import Marker, Rule, Status
+from hexhub.storage.ownership import location_state, storage_ownership as ownership
+from hexhub.storage.ownership.fence import Destination
+from hexhub.storage.ownership.storage_ownership import Marker, Rule, Status
 
 DESTINATION = location_state.NAMES["backups"]
 

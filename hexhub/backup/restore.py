@@ -34,9 +34,10 @@ from hexhub.backup import (
 from hexhub.backup.restored_objects import store_object
 from hexhub.clock import utc_now
 from hexhub.schema import schema
-from hexhub.storage import Spooled, Storage, ownership
+from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.disk.local import sync_folder
+from hexhub.storage.ownership import storage_ownership as ownership
 
 RESTORING = "restoring"
 CLUSTER = "cluster"

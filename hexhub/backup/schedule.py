@@ -32,8 +32,8 @@ from hexhub.health.member_health import MemberHealth, unwatched
 from hexhub.health.reports import BACKUP, ESSENTIAL
 from hexhub.health.verdict import Verdict
 from hexhub.runtime.task_runner import Task, describe
-from hexhub.storage.fence import FENCE, Destination
-from hexhub.storage.ownership import Status
+from hexhub.storage.ownership.fence import FENCE, Destination
+from hexhub.storage.ownership.storage_ownership import Status
 
 RETRY_S = 60.0
 ASSIGNMENT_POLL_S = 1.0

@@ -40,7 +40,7 @@ from hexhub.schema import (
     Token,
     User,
 )
-from hexhub.storage import ledger
+from hexhub.storage.ownership import ledger
 
 if TYPE_CHECKING:
     from cluster import Store

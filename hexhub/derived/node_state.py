@@ -18,7 +18,7 @@ import structlog
 from cluster import Node, markers
 from hexhub.domain.operations import copied_hubs
 from hexhub.runtime.task_runner import Task
-from hexhub.storage.fence import Fence
+from hexhub.storage.ownership.fence import Fence
 
 Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended"]
 NAMES: tuple[Name, ...] = get_args(Name)

@@ -6,7 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from hexhub.findings.finding import Finding
-from hexhub.storage.ownership import RESTORE_ADVICE, advise_detached, describe_empty_hub
+from hexhub.storage.ownership.storage_ownership import (
+    RESTORE_ADVICE,
+    advise_detached,
+    describe_empty_hub,
+)
 
 CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"

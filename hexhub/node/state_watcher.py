@@ -5,7 +5,7 @@ address supersedes a hub, because a staging hub has the same lineage and secret,
 by mistake. Of two related hubs, the later takeover prevails, so a takeover also undoes one.
 
 A drill may have no route to production, so a restored hub finds a running original through
-`storage/owner_queries.py`. It serves writes until then, so that a real recovery never waits.
+`storage/ownership/owner_queries.py`. It serves writes until then, so that a real recovery never waits.
 """
 
 from __future__ import annotations

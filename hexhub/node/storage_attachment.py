@@ -17,9 +17,10 @@ from hexhub.config import Config
 from hexhub.derived import table_scans
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.schema import CachedFile, Release, empty_node
-from hexhub.storage import Storage, ledger
+from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, layers_of
-from hexhub.storage.ownership import AWAITS_VOTERS, DETACHED
+from hexhub.storage.ownership import ledger
+from hexhub.storage.ownership.storage_ownership import AWAITS_VOTERS, DETACHED
 
 SAMPLE_SIZE = 10
 TARBALLS = "tarballs/"

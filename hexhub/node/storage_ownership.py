@@ -15,7 +15,7 @@ from hexhub.local.mounts import mount_point
 from hexhub.node.storage_attachment import StorageAttachment, describe_location
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
-from hexhub.storage.ownership import Ownership, Rule
+from hexhub.storage.ownership.storage_ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
 PREDECESSOR = "predecessor"

@@ -16,7 +16,7 @@ from hexhub.errors import NotFound
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.damage import Damage, Damaged
 from hexhub.storage.guard import Guard
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 
 NO_DELETION = (
     "objects cannot be deleted: a custom storage backend has no ownership markers. "

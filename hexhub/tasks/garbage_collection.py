@@ -26,7 +26,7 @@ from hexhub.mirror.signatures.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZ
 from hexhub.schema import PUBLIC, CachedFile, NamedUpstream, Removed
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of
-from hexhub.storage.ownership import DeletionRefused, Ownership
+from hexhub.storage.ownership.storage_ownership import DeletionRefused, Ownership
 from hexhub.timings import Timings
 
 INTERVAL_S = 3600.0

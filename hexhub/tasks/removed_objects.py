@@ -21,7 +21,7 @@ from hexhub.errors import CannotStart
 from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import OperationLock, Removed
 from hexhub.storage.backends import replica_cache_of
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.tasks import operations
 
 if TYPE_CHECKING:

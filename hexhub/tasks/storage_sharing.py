@@ -30,7 +30,7 @@ from hexhub.schema import Setting
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
 from hexhub.storage.member import MemberBucket
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.storage.pair import StoragePair
 
 REFRESH_S = 60.0

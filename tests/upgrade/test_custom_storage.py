@@ -9,7 +9,7 @@ from hexhub.clock import utc_now
 from hexhub.errors import NotFound
 from hexhub.node import components
 from hexhub.storage import Storage
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.tasks.storage_integrity import IntegrityReport
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package

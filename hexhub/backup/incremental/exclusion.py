@@ -12,8 +12,8 @@ from hexhub.backup.ownership import BackupOwnership, NotOwner
 from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
-from hexhub.storage.fence import Destination
-from hexhub.storage.ownership import Marker
+from hexhub.storage.ownership.fence import Destination
+from hexhub.storage.ownership.storage_ownership import Marker
 
 RENEW_S = backups.LEASE.total_seconds() / 4
 RELEASE_TIMEOUT_S = 3.0

@@ -24,7 +24,7 @@ from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.storage import ownership
+from hexhub.storage.ownership import storage_ownership as ownership
 from hexhub.storage.s3.storage import Bucket
 
 RESCAN_EVERY = timedelta(hours=23)

@@ -27,7 +27,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration import s3_url
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.storage import ownership
+from hexhub.storage.ownership import storage_ownership as ownership
 
 T = TypeVar("T")
 CLOCK_TOLERANCE = timedelta(hours=1)

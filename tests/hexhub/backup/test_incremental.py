@@ -20,7 +20,7 @@ from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
-from hexhub.storage import ownership
+from hexhub.storage.ownership import storage_ownership as ownership
 from hexhub.storage.s3 import storage as s3
 from tests.hexhub.backup.incremental_site import site as site
 from tests.hexhub.browser import Browser

@@ -13,7 +13,7 @@ from hexhub.health.reports import BACKUP, EMAIL, SSO, STORAGE, CredentialRejecte
 from hexhub.health.verdict import REJECTED_PAUSE_S, Failure, Verdict
 from hexhub.node import health_probes, reloading
 from hexhub.node.health_monitor import HealthMonitor
-from hexhub.storage.fence import FENCE
+from hexhub.storage.ownership.fence import FENCE
 from tests.hexhub import hubs
 from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.packages import package

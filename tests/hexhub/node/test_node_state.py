@@ -12,7 +12,7 @@ from hexhub.http import inactive_node
 from hexhub.node import app, background_tasks
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.schema import AppliedFile
-from hexhub.storage import owner_queries
+from hexhub.storage.ownership import owner_queries
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.node.node_settings import settings_of
 from tests.hexhub.packages import package
@@ -238,7 +238,7 @@ async def test_a_restored_hub_accepts_writes_immediately_after_a_disaster(drill)
 
 
 async def test_an_original_that_ignores_queries_is_found_when_it_changes(drill, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.ownership.list_claims", without_queries)
+    monkeypatch.setattr("hexhub.storage.ownership.storage_ownership.list_claims", without_queries)
     async with drill.start("production") as production:
         await drill.fill(production)
         await check_ownership(production)
@@ -302,7 +302,10 @@ STATE_MODULES = {"health/membership.py", "derived/node_state.py", "node/state_wa
     [
         (r"\.(former_member|join_refusal|may_be_copy)\b", STATE_MODULES),
         (r"node\.(removed|suspended|superseded)\b|state\.evidence\b", STATE_MODULES),
-        (r"\.(lacks_first_token|is_checked)\b", {"derived/node_state.py", "storage/fence.py"}),
+        (
+            r"\.(lacks_first_token|is_checked)\b",
+            {"derived/node_state.py", "storage/ownership/fence.py"},
+        ),
         (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"schema/empty_node.py"}),
     ],
 )

@@ -11,7 +11,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.operations import storage_migration
 from hexhub.errors import StateConflict
 from hexhub.sites.shared.membership import cluster_changes
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.object_io import put

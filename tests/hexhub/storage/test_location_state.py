@@ -2,8 +2,8 @@
 
 import pytest
 
-from hexhub.storage.location_state import present
-from hexhub.storage.ownership import Status
+from hexhub.storage.ownership.location_state import present
+from hexhub.storage.ownership.storage_ownership import Status
 
 
 @pytest.mark.parametrize("kind", ["storage", "backups"])

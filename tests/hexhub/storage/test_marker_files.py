@@ -10,8 +10,8 @@ from contextlib import suppress
 import pytest
 
 from hexhub.backup.folder import MARKERS, BackupFolder
-from hexhub.storage import ownership
 from hexhub.storage.disk import marker_files
+from hexhub.storage.ownership import storage_ownership as ownership
 
 CLAIM = b'{"cluster": "ours"}'
 

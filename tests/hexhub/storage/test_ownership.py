@@ -8,7 +8,7 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.schema import AuditRecord
-from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.storage.probe import probe
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage import buckets

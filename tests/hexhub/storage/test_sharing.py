@@ -9,8 +9,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety, storage_sharing
-from hexhub.storage import ownership
 from hexhub.storage.disk import disk_reserve
+from hexhub.storage.ownership import storage_ownership as ownership
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.s3_settings import settings

@@ -15,8 +15,8 @@ from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.operations import takeovers
-from hexhub.storage import location_state
-from hexhub.storage.ownership import require_claimable
+from hexhub.storage.ownership import location_state
+from hexhub.storage.ownership.storage_ownership import require_claimable
 
 routes = Routes(operator_pipeline)
 

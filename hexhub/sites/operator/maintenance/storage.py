@@ -22,10 +22,10 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
-from hexhub.storage import location_state
 from hexhub.storage.backends import is_caching_paused, layers_of
 from hexhub.storage.disk.disk_reserve import caching_on_request
-from hexhub.storage.ownership import require_claimable
+from hexhub.storage.ownership import location_state
+from hexhub.storage.ownership.storage_ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import IntegrityReport
 from hexhub.tasks.storage_migration import Status, StorageMigration

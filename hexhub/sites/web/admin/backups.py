@@ -23,7 +23,7 @@ from hexhub.runtime.task_runner import describe
 from hexhub.sites.web.admin import backup_forwarding, jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
-from hexhub.storage import location_state
+from hexhub.storage.ownership import location_state
 from hexhub.storage.spool import file_chunks
 from hexhub.tasks.jobs import Progress, Work
 

@@ -10,8 +10,8 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.formatting import pluralize, size
-from hexhub.storage import location_state
 from hexhub.storage.backends import cache_usage, fetches_on_demand, is_caching_paused, layers_of
+from hexhub.storage.ownership import location_state
 from hexhub.storage.probe import Step, probe
 from hexhub.tasks.jobs import Progress, Work
 

@@ -32,11 +32,11 @@ from hexhub.errors import StateConflict, Unavailable
 from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import empty_node
-from hexhub.storage import owner_queries
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.disk.marker_files import OWNER as OWNER, WRITER
-from hexhub.storage.fence import Destination, Fence, used_since
-from hexhub.storage.ledger import Kind
+from hexhub.storage.ownership import owner_queries
+from hexhub.storage.ownership.fence import Destination, Fence, used_since
+from hexhub.storage.ownership.ledger import Kind
 from hexhub.storage.s3.storage import S3Storage
 
 if TYPE_CHECKING:

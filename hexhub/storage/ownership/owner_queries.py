@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from hexhub.errors import HubError
-from hexhub.storage.fence import FENCE, Destination
+from hexhub.storage.ownership.fence import FENCE, Destination
 
 PREFIX = "query-"
 

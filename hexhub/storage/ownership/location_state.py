@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from hexhub.storage.ledger import Kind
-from hexhub.storage.ownership import Status, describe_empty_hub
+from hexhub.storage.ownership.ledger import Kind
+from hexhub.storage.ownership.storage_ownership import Status, describe_empty_hub
 
 NAMES: dict[Kind, str] = {"storage": "the storage", "backups": "the backup destination"}
 

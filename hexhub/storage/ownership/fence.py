@@ -31,8 +31,8 @@ from cluster import Change, ClusterError, Node, markers, using_disk_reserve
 from hexhub.clock import Clock
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import AuditRecord, CachedFile, Release, SourceFile, SourceRepository
-from hexhub.storage import ledger
-from hexhub.storage.ledger import Kind, Ledger, Token
+from hexhub.storage.ownership import ledger
+from hexhub.storage.ownership.ledger import Kind, Ledger, Token
 
 FENCE = "fence"
 CHECK_INTERVAL_S = 10.0

@@ -1,0 +1,1 @@
+"""The ownership of storage and backup destinations: only the owner deletes or backs up."""
