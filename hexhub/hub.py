@@ -59,8 +59,8 @@ from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
 from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
-from hexhub.storage.backlog import Backlogs
 from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.copying.backlog import Backlogs
 from hexhub.storage.disk.space_forecast import SpaceForecast
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache

@@ -104,9 +104,9 @@ from hexhub.sites import (
 from hexhub.sites.shared.configuration import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.backends import backfill_target_of, layers_of
-from hexhub.storage.backfill import Backfill
-from hexhub.storage.backlog import Backlogs
 from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.copying.backfill import Backfill
+from hexhub.storage.copying.backlog import Backlogs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks import pending_revocations

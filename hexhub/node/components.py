@@ -33,14 +33,14 @@ from hexhub.outbound.http_client import Client
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.storage import Storage
 from hexhub.storage.backends import adapt, layers_of
-from hexhub.storage.backfill import Backfill
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
+from hexhub.storage.copying.backfill import Backfill
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
-from hexhub.storage.member import MemberBucket, MemberDisk
+from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.s3.storage import Bucket, ReadOnlyBucket, S3Storage

@@ -19,9 +19,9 @@ from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
 from hexhub.storage.caches.replica_cache import ReplicaCache
+from hexhub.storage.copying.pair import Backend, StoragePair
 from hexhub.storage.disk.local import MARKERS, LocalStorage
-from hexhub.storage.member import MemberDisk
-from hexhub.storage.pair import Backend, StoragePair
+from hexhub.storage.member_backends import MemberDisk
 from hexhub.storage.s3 import client as s3_client
 from hexhub.storage.spool import Spool
 from hexhub.tasks.storage_migration import StorageMigration

@@ -15,7 +15,7 @@ from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.member import MemberBucket, MemberDisk
+from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.storage.peers.storage import PeerStorage
 from hexhub.storage.s3.storage import S3Storage
 

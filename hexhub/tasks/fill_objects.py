@@ -22,8 +22,8 @@ from hexhub.runtime.task_runner import Task, for_each
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, fetches_on_demand, layers_of
-from hexhub.storage.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.copying.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage.damage import Damaged
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.peers.storage import PeerStorage

@@ -1,8 +1,8 @@
 """Verifies that this node shares its cluster's storage, and refuses writes if it does not.
 
-Markers (`storage/comparison.py`) cannot show which side is wrong, so each verified voter records a
+Markers (`storage/bucket_comparison.py`) cannot show which side is wrong, so each verified voter records a
 digest of its storage settings. Voters that still match their record outrank all others, then the
-larger group wins. The losing side refuses writes inside its backend (`storage/member.py`).
+larger group wins. The losing side refuses writes inside its backend (`storage/member_backends.py`).
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import Setting
 from hexhub.storage import Spooled, Storage
-from hexhub.storage.comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
-from hexhub.storage.member import MemberBucket
+from hexhub.storage.bucket_comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
+from hexhub.storage.copying.pair import StoragePair
+from hexhub.storage.member_backends import MemberBucket
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
-from hexhub.storage.pair import StoragePair
 
 REFRESH_S = 60.0
 """The interval between reports of a verified member, in case it restarted during a partition."""
@@ -75,7 +75,7 @@ class _Groups:
 
 
 class StorageSharing:
-    """The policy of a member's primary storage (`storage/member.py`)."""
+    """The policy of a member's primary storage (`storage/member_backends.py`)."""
 
     def __init__(self, node: Node, pair: StoragePair, clock: Clock) -> None:
         self._clock = clock

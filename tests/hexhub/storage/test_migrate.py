@@ -13,8 +13,8 @@ from unittest.mock import patch
 
 import pytest
 
+from hexhub.storage.copying.migrate import MigrationReport, migrate
 from hexhub.storage.disk.local import LocalStorage
-from hexhub.storage.migrate import MigrationReport, migrate
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.cli.commands import operated, run

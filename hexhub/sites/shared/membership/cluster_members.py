@@ -16,7 +16,7 @@ from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
 from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_join_audit
-from hexhub.storage.backfill import Backlog
+from hexhub.storage.copying.backfill import Backlog
 
 
 def state(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hexhub.errors import StateConflict
 from hexhub.hub import Hub
 from hexhub.storage.backends import layers_of
-from hexhub.storage.comparison import FIRST_SCHEMA
+from hexhub.storage.bucket_comparison import FIRST_SCHEMA
 from hexhub.storage.peers.storage import PeerStorage
 from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
 

@@ -21,7 +21,7 @@ import msgspec
 
 from cluster import ClusterError
 from hexhub.errors import Unavailable
-from hexhub.storage.member import MemberBucket
+from hexhub.storage.member_backends import MemberBucket
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
