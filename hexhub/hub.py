@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hexhub.backup import access as backup_access
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.schedules.base import Schedule
 from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.derived.audit_pages import AuditPages

@@ -39,7 +39,7 @@ from cluster.export import write_snapshot
 from hexhub import config
 from hexhub.backup.incremental.bucket import connect
 from hexhub.backup.incremental.manifest import split_checksums
-from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.schedules.bucket import BucketSchedule
 from hexhub.domain.core import audit
 from hexhub.hub import Hub
 from hexhub.node import app

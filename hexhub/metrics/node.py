@@ -19,7 +19,7 @@ from prometheus_client.registry import Collector
 from cluster import Figures
 from cluster.files import used_bytes
 from hexhub.backup.ownership import is_suspended
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.schedules.base import Schedule
 from hexhub.derived import node_state, table_scans
 from hexhub.findings import conditions
 from hexhub.health import membership, reports

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from hexhub import __version__
-from hexhub.backup import assignment
+from hexhub.backup.schedules import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange

@@ -13,11 +13,11 @@ import structlog
 
 from cluster import Node, Store
 from hexhub import __version__
-from hexhub.backup.archive_schedule import ArchiveSchedule
-from hexhub.backup.incremental.schedule import BucketSchedule
-from hexhub.backup.incremental_schedule import IncrementalDirectorySchedule
 from hexhub.backup.replacement import has_replaced_data
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.schedules.base import Schedule
+from hexhub.backup.schedules.bucket import BucketSchedule
+from hexhub.backup.schedules.directory_archives import ArchiveSchedule
+from hexhub.backup.schedules.directory_incremental import IncrementalDirectorySchedule
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived import table_scans

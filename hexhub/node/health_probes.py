@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import TypeAlias
 
 from cluster import DiskReadOnly, Node
-from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.incremental.bucket import BucketUnavailable
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.schedules.base import Schedule
+from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.errors import StorageFull
 from hexhub.health import reports

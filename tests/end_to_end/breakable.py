@@ -9,9 +9,9 @@ from functools import cache
 from pathlib import Path
 
 from cluster.transport import handshake
-from hexhub.backup import schedule
 from hexhub.backup.incremental import exclusion
-from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.schedules import base as schedule
+from hexhub.backup.schedules.bucket import BucketSchedule
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.operations import backups
 from hexhub.node import app, health_probes

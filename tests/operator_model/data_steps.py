@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from cluster.configuration import name_of
 from cluster.membership.connection_manager import ADDRESSES, AddressBook
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.schedules.base import Schedule
 from hexhub.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path
 from tests.operator_model.membership_steps import add_member, delete_departed, succeed

@@ -14,13 +14,13 @@ import click
 
 from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
-from hexhub.backup.directory import open_backup
 from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.manifest import DamagedManifest
 from hexhub.backup.restore import Backup
+from hexhub.backup.schedules.directory import open_backup
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options

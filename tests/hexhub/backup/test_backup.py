@@ -19,7 +19,7 @@ from hypothesis import HealthCheck, given, settings as hypothesis_settings, stra
 
 from hexhub import config
 from hexhub.backup import InvalidBackup, read, reencryption, restore, secret, write
-from hexhub.backup.archive_schedule import ArchiveSchedule
+from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.cli.maintenance.backup import verify
 from hexhub.domain.operations import backups
 from hexhub.errors import CannotStart, HubError, StateConflict

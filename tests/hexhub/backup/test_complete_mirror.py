@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from cluster import DiskFull
-from hexhub.backup.archive_schedule import minimum_size
+from hexhub.backup.schedules.directory_archives import minimum_size
 from hexhub.domain.operations import complete_mirror
 from hexhub.schema import CachedFile, FillFailure
 from tests.hexhub.backup.archives import backup

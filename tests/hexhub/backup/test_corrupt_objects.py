@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from hexhub.backup import catalog, read, write
-from hexhub.backup.schedule import IncompleteBackup
+from hexhub.backup.schedules.base import IncompleteBackup
 from hexhub.storage.damage import Damaged
 from tests.hexhub.backup.archives import backup
 from tests.hexhub.backup.command_support import SECRET, printed_json

@@ -12,11 +12,11 @@ from unittest.mock import Mock
 import pytest
 
 from hexhub.backup import SMALL_MAX, ignore_progress, replacement
-from hexhub.backup.archive_schedule import ArchiveSchedule
 from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import NotOwner
-from hexhub.backup.schedule import IncompleteBackup
+from hexhub.backup.schedules.base import IncompleteBackup
+from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.errors import StorageFull
 from hexhub.findings.backups import check_backups
 from hexhub.storage.spool import Spool

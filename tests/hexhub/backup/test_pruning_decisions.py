@@ -7,13 +7,14 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
-from hexhub.backup import InvalidBackup, catalog, directory
-from hexhub.backup.archive_schedule import ArchiveSchedule
+from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.backend import BlobKey
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import BackupOwnership, NotOwner
+from hexhub.backup.schedules import directory
+from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.errors import Unavailable
 from tests.support.clock import ManualClock
 

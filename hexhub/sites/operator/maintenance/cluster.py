@@ -7,7 +7,7 @@ from typing import Any
 from aiohttp.web import StreamResponse
 
 from cluster import NotJoined
-from hexhub.backup import assignment
+from hexhub.backup.schedules import assignment
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import Unavailable
 from hexhub.http.call import Call

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cluster import using_disk_reserve
-from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.ownership import DESTINATION, describe_problem
-from hexhub.backup.schedule import IncompleteBackup, require_schedule
+from hexhub.backup.schedules.base import IncompleteBackup, require_schedule
+from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
 from hexhub.errors import MemberTooOld, StorageFull, Unavailable

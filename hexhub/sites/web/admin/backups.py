@@ -7,9 +7,9 @@ import asyncio
 from aiohttp.web import StreamResponse
 
 from hexhub.backup import InvalidBackup
-from hexhub.backup.archive_schedule import ArchiveSchedule
-from hexhub.backup.directory import DirectorySchedule
-from hexhub.backup.schedule import Schedule, require_schedule
+from hexhub.backup.schedules.base import Schedule, require_schedule
+from hexhub.backup.schedules.directory import DirectorySchedule
+from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.domain.core import audit
 from hexhub.domain.core.typed_names import abbreviate

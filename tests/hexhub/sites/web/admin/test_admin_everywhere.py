@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack
 import pytest
 import pytest_asyncio
 
-from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.domain.accounts import sessions
 from hexhub.domain.operations import jobs
 from hexhub.http import forwarding

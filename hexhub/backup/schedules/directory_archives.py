@@ -10,10 +10,10 @@ from cluster import View
 from cluster.files import rename_durably
 from hexhub.backup import Header, Manifest, Progress, catalog, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
-from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.folder import BackupFolder
 from hexhub.backup.reserve import Reserve
-from hexhub.backup.schedule import require_complete
+from hexhub.backup.schedules.base import require_complete
+from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.derived import table_scans
 from hexhub.domain.core.objects import checksums_of

@@ -15,17 +15,17 @@ import structlog
 
 from cluster import ClusterError
 from hexhub.backup import Progress, write
-from hexhub.backup.archive_schedule import minimum_size
-from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
-from hexhub.backup.incremental.schedule import RESCAN_EVERY
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary
-from hexhub.backup.schedule import require_complete
+from hexhub.backup.schedules.base import require_complete
+from hexhub.backup.schedules.bucket import RESCAN_EVERY
+from hexhub.backup.schedules.directory import DirectorySchedule
+from hexhub.backup.schedules.directory_archives import minimum_size
 from hexhub.derived import table_scans
 from hexhub.domain.operations.backups import Outcome, outcomes
 from hexhub.errors import HubError, NotFound, StorageFull, Unavailable

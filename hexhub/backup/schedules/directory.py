@@ -17,7 +17,7 @@ from hexhub.backup.incremental.directory import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.restore import Backup, FileBackup
-from hexhub.backup.schedule import RETRY_S, IncompleteBackup, Schedule
+from hexhub.backup.schedules.base import RETRY_S, IncompleteBackup, Schedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound, StorageFull, Unavailable

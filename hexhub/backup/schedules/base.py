@@ -18,10 +18,11 @@ from typing import ClassVar
 import structlog
 
 from cluster import ClusterError, Node
-from hexhub.backup import Progress, assignment, ignore_progress
+from hexhub.backup import Progress, ignore_progress
 from hexhub.backup.catalog import MANIFESTS, Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.read import Summary
+from hexhub.backup.schedules import assignment
 from hexhub.backup.write import Source
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects

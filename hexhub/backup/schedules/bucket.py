@@ -11,14 +11,15 @@ from pathlib import Path
 from typing import ClassVar
 
 from cluster import ClusterError
-from hexhub.backup import Progress, assignment
+from hexhub.backup import Progress
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.bucket import BackupBucket, connect
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary
-from hexhub.backup.schedule import Schedule, require_complete
+from hexhub.backup.schedules import assignment
+from hexhub.backup.schedules.base import Schedule, require_complete
 from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome

@@ -1,0 +1,1 @@
+"""When and on which member backups are created and pruned, for each destination and type."""
