@@ -37,7 +37,7 @@ from bench.support import load, tables
 from cluster import Record
 from cluster.export import write_snapshot
 from hexhub import config
-from hexhub.backup.incremental.bucket import connect
+from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.backup.incremental.manifest import split_checksums
 from hexhub.backup.schedules.bucket import BucketSchedule
 from hexhub.domain.core import audit

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from cluster import DiskReadOnly, Node
-from hexhub.backup.incremental.bucket import BucketUnavailable
+from hexhub.backup.incremental.bucket_backend import BucketUnavailable
 from hexhub.backup.schedules.base import Schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.threads import run_in_thread

@@ -19,7 +19,7 @@ from cluster.consensus.snapshots import META, Meta
 from cluster.transport.raft_connections import SILENT_SECONDS
 from hexhub import config
 from hexhub.backup import ignore_progress
-from hexhub.backup.incremental.bucket import connect
+from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope

@@ -14,7 +14,7 @@ from cluster import ClusterError
 from hexhub.backup import Progress
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import exclusion, prune
-from hexhub.backup.incremental.bucket import BackupBucket, connect
+from hexhub.backup.incremental.bucket_backend import BackupBucket, connect
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary

@@ -12,8 +12,8 @@ from pathlib import Path
 from cluster import Node
 from hexhub.backup import Progress, catalog, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
-from hexhub.backup.folder import BackupFolder
-from hexhub.backup.incremental.directory import BackupDirectory
+from hexhub.backup.directory_listing import BackupFolder
+from hexhub.backup.incremental.directory_backend import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.restore import Backup, FileBackup

@@ -10,7 +10,7 @@ from cluster import View
 from cluster.files import rename_durably
 from hexhub.backup import Header, Manifest, Progress, catalog, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
-from hexhub.backup.folder import BackupFolder
+from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.schedules.base import require_complete
 from hexhub.backup.schedules.directory import DirectorySchedule

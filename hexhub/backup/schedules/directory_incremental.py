@@ -15,10 +15,10 @@ import structlog
 
 from cluster import ClusterError
 from hexhub.backup import Progress, write
-from hexhub.backup.folder import BackupFolder
+from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.checksums import ChecksumSet
-from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
+from hexhub.backup.incremental.directory_backend import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary

@@ -14,9 +14,9 @@ import click
 
 from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
-from hexhub.backup.folder import BackupFolder
-from hexhub.backup.incremental.bucket import BackupBucket, BucketUnavailable, connect
-from hexhub.backup.incremental.directory import BackupDirectory
+from hexhub.backup.directory_listing import BackupFolder
+from hexhub.backup.incremental.bucket_backend import BackupBucket, BucketUnavailable, connect
+from hexhub.backup.incremental.directory_backend import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.manifest import DamagedManifest
 from hexhub.backup.restore import Backup

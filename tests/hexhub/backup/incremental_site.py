@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.backup.incremental.bucket import connect
+from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.domain.operations import backups
 from hexhub.schema import Release
 from hexhub.storage.s3 import client as s3_client

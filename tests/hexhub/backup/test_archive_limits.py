@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from hexhub.backup import catalog
-from hexhub.backup.folder import BackupFolder
+from hexhub.backup.directory_listing import BackupFolder
 from hexhub.domain.operations import backups
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser

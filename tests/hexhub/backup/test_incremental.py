@@ -14,7 +14,7 @@ import pytest
 from cluster import View
 from hexhub.backup import InvalidBackup, reencryption
 from hexhub.backup.incremental import manifest, upload
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.bucket_backend import BackupBucket
 from hexhub.backup.ownership import NotOwner
 from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from hexhub.backup import SMALL_MAX, ignore_progress, replacement
-from hexhub.backup.incremental.directory import PRUNING_ROOM, BackupDirectory
+from hexhub.backup.incremental.directory_backend import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import NotOwner
 from hexhub.backup.schedules.base import IncompleteBackup

@@ -14,7 +14,7 @@ import pytest
 
 from cluster import NoLeader
 from hexhub.backup import Header, read
-from hexhub.backup.folder import BackupFolder
+from hexhub.backup.directory_listing import BackupFolder
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage.disk.local import LocalStorage
@@ -184,7 +184,7 @@ async def test_restore_prefers_the_lost_hub_to_its_replacement(
 ):
     if is_older:
         monkeypatch.setattr("hexhub.backup.write.Header", lambda has_keys, **rest: Header(**rest))
-        monkeypatch.setattr("hexhub.backup.folder.EMPTY_BACKUP_BYTES_MAX", 0)
+        monkeypatch.setattr("hexhub.backup.directory_listing.EMPTY_BACKUP_BYTES_MAX", 0)
     real, _ = await back_up_two_hubs(site, lost, replacement)
     assert read.read_header(site.backups / real)[0].empty == (lost != "release")
     assert await site.restore("new", "--dry-run") == real

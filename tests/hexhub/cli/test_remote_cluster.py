@@ -15,7 +15,7 @@ import pytest_asyncio
 from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
-from hexhub.backup.incremental.bucket import BucketUnavailable
+from hexhub.backup.incremental.bucket_backend import BucketUnavailable
 from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.common.transport import SocketTransport
 from hexhub.cli.framework.commands import find_command

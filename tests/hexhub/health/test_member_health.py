@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from hexhub.backup.folder import MARKERS
+from hexhub.backup.directory_listing import MARKERS
 from hexhub.config import load
 from hexhub.health.reports import BACKUP, EMAIL, SSO, STORAGE, CredentialRejected
 from hexhub.health.verdict import REJECTED_PAUSE_S, Failure, Verdict

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from hexhub.backup.folder import MARKERS, BackupFolder
+from hexhub.backup.directory_listing import MARKERS, BackupFolder
 from hexhub.storage.disk import marker_files
 from hexhub.storage.ownership import storage_ownership as ownership
 

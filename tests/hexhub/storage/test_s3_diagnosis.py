@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import botocore.auth
 import pytest
 
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.bucket_backend import BackupBucket
 from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url

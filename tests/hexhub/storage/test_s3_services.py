@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.bucket_backend import BackupBucket
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
