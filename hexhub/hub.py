@@ -13,9 +13,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hexhub.backup import access as backup_access
+from hexhub.backup.archive.write import Source
+from hexhub.backup.restoring import access as backup_access
 from hexhub.backup.schedules.base import Schedule
-from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.derived.audit_pages import AuditPages
 from hexhub.derived.cluster_settings import ClusterSettings

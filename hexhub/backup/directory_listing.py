@@ -10,7 +10,8 @@ from functools import lru_cache, partial
 from pathlib import Path
 
 from cluster.files import sync_directory_if_possible
-from hexhub.backup import PART, SMALL_MAX, Header, InvalidBackup, catalog, read
+from hexhub.backup import PART, SMALL_MAX, Header, InvalidBackup, catalog
+from hexhub.backup.archive import read
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import manifest
 from hexhub.backup.threads import run_in_thread

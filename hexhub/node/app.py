@@ -15,7 +15,7 @@ from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
 from hexhub.backup import copied_tables, scratch
-from hexhub.backup.restore import is_interrupted
+from hexhub.backup.restoring.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules

@@ -13,7 +13,7 @@ import structlog
 
 from cluster import Node, Store
 from hexhub import __version__
-from hexhub.backup.replacement import has_replaced_data
+from hexhub.backup.restoring.replacement import has_replaced_data
 from hexhub.backup.schedules.base import Schedule
 from hexhub.backup.schedules.bucket import BucketSchedule
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from hexhub.backup.read import read_header
+from hexhub.backup.archive.read import read_header
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support import hex_upstream

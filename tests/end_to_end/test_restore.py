@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.backup import read
+from hexhub.backup.archive import read
 from tests.end_to_end.restores import bucket as bucket, offline, restore
 from tests.hexhub.packages import docs, package
 from tests.ports import free_ports

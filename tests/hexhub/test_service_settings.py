@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.backup.access import find_more_open
+from hexhub.backup.restoring.access import find_more_open
 from hexhub.config import load
 from hexhub.config.sources import find_misspelled
 from hexhub.config.systemd import parse_environment

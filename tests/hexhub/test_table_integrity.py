@@ -9,7 +9,9 @@ import pytest
 
 from cluster import Damaged, files
 from cluster.consensus import snapshots
-from hexhub.backup import InvalidBackup, read, restore, write
+from hexhub.backup import InvalidBackup
+from hexhub.backup.archive import read, write
+from hexhub.backup.restoring import restore
 from hexhub.cli.common import transfers
 from hexhub.errors import Unavailable
 from hexhub.local import private_files

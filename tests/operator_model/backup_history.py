@@ -1,6 +1,7 @@
 """Watches for backups that are another hub's, expire too early, or do not restore."""
 
-from hexhub.backup import InvalidBackup, catalog, read
+from hexhub.backup import InvalidBackup, catalog
+from hexhub.backup.archive import read
 from hexhub.backup.incremental import manifest
 
 KEEP = 2

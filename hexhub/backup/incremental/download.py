@@ -12,10 +12,10 @@ from pathlib import Path
 from cluster import Damaged as DamagedTables
 from cluster.export import write_snapshot
 from hexhub.backup import TABLES, Header, InvalidBackup, Progress, table_check
+from hexhub.backup.archive.read import Summary
 from hexhub.backup.incremental.backend import Backend
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
-from hexhub.backup.read import Summary
 from hexhub.backup.restored_objects import store_object
 from hexhub.derived import time_slices
 from hexhub.errors import NotFound

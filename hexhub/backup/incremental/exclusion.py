@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from cluster import ClusterError, using_disk_reserve
+from hexhub.backup.archive.write import Source
 from hexhub.backup.ownership import BackupOwnership, NotOwner
-from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.storage.ownership.fence import Destination

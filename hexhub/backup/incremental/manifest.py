@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from hexhub.backup import Header, InvalidBackup, read
+from hexhub.backup import Header, InvalidBackup
+from hexhub.backup.archive import read
 
 FORMAT = 1
 CHECKSUM_SIZE = 32

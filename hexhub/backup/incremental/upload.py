@@ -15,7 +15,8 @@ import msgspec
 
 from cluster import DiskFull, Node, Record
 from cluster.export import Chunk, Exporter
-from hexhub.backup import Progress, catalog, write
+from hexhub.backup import Progress, catalog
+from hexhub.backup.archive import write
 from hexhub.backup.incremental import manifest
 from hexhub.backup.incremental.backend import Backend
 from hexhub.backup.incremental.checksums import ChecksumSet

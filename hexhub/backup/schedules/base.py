@@ -19,11 +19,11 @@ import structlog
 
 from cluster import ClusterError, Node
 from hexhub.backup import Progress, ignore_progress
+from hexhub.backup.archive.read import Summary
+from hexhub.backup.archive.write import Source
 from hexhub.backup.catalog import MANIFESTS, Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
-from hexhub.backup.read import Summary
 from hexhub.backup.schedules import assignment
-from hexhub.backup.write import Source
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.domain.operations import backups

@@ -12,15 +12,15 @@ from typing import ClassVar
 
 from cluster import ClusterError
 from hexhub.backup import Progress
+from hexhub.backup.archive.read import Summary
+from hexhub.backup.archive.write import Source
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.bucket_backend import BackupBucket, connect
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.upload import Uploader
-from hexhub.backup.read import Summary
 from hexhub.backup.schedules import assignment
 from hexhub.backup.schedules.base import Schedule, require_complete
-from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable

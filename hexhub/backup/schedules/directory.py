@@ -10,13 +10,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster import Node
-from hexhub.backup import Progress, catalog, read, write
+from hexhub.backup import Progress, catalog
+from hexhub.backup.archive import read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.incremental.directory_backend import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.reserve import Reserve
-from hexhub.backup.restore import Backup, FileBackup
+from hexhub.backup.restoring.restore import Backup, FileBackup
 from hexhub.backup.schedules.base import RETRY_S, IncompleteBackup, Schedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.domain.operations import backups

@@ -8,7 +8,8 @@ from functools import partial
 
 from cluster import View
 from cluster.files import rename_durably
-from hexhub.backup import Header, Manifest, Progress, catalog, write
+from hexhub.backup import Header, Manifest, Progress, catalog
+from hexhub.backup.archive import write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.reserve import Reserve

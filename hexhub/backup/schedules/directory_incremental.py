@@ -14,14 +14,15 @@ from typing import ClassVar
 import structlog
 
 from cluster import ClusterError
-from hexhub.backup import Progress, write
+from hexhub.backup import Progress
+from hexhub.backup.archive import write
+from hexhub.backup.archive.read import Summary
 from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.directory_backend import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.upload import Uploader
-from hexhub.backup.read import Summary
 from hexhub.backup.schedules.base import require_complete
 from hexhub.backup.schedules.bucket import RESCAN_EVERY
 from hexhub.backup.schedules.directory import DirectorySchedule

@@ -11,13 +11,8 @@ from typing import Any
 
 import click
 
-from hexhub.backup import (
-    InvalidBackup,
-    Progress,
-    catalog,
-    read,
-    secret as backup_secret,
-)
+from hexhub.backup import InvalidBackup, Progress, catalog, secret as backup_secret
+from hexhub.backup.archive import read
 from hexhub.backup.reserve import Reserve
 from hexhub.cli.common import progress, transfers
 from hexhub.cli.common.exit_codes import ExitCode

@@ -19,7 +19,7 @@ from hexhub.backup.incremental.bucket_backend import BackupBucket, BucketUnavail
 from hexhub.backup.incremental.directory_backend import BackupDirectory
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.backup.incremental.manifest import DamagedManifest
-from hexhub.backup.restore import Backup
+from hexhub.backup.restoring.restore import Backup
 from hexhub.backup.schedules.directory import open_backup
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now

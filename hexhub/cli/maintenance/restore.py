@@ -12,16 +12,9 @@ from pathlib import Path
 import click
 
 from cluster import DataInUse
-from hexhub.backup import (
-    Header,
-    InvalidBackup,
-    Progress,
-    access,
-    read,
-    references,
-    replacement,
-    restore,
-)
+from hexhub.backup import Header, InvalidBackup, Progress
+from hexhub.backup.archive import read
+from hexhub.backup.restoring import access, references, replacement, restore
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed

@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from hexhub import config
-from hexhub.backup import read, restore, write
+from hexhub.backup.archive import read, write
+from hexhub.backup.restoring import restore
 from hexhub.node import components
 from tests.hexhub.hubs import TestHub
 

@@ -18,7 +18,9 @@ from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings as hypothesis_settings, strategies as st
 
 from hexhub import config
-from hexhub.backup import InvalidBackup, read, reencryption, restore, secret, write
+from hexhub.backup import InvalidBackup, reencryption, secret
+from hexhub.backup.archive import read, write
+from hexhub.backup.restoring import restore
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.cli.maintenance.backup import verify
 from hexhub.domain.operations import backups

@@ -5,7 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from hexhub.backup import catalog, read, write
+from hexhub.backup import catalog
+from hexhub.backup.archive import read, write
 from hexhub.backup.schedules.base import IncompleteBackup
 from hexhub.storage.damage import Damaged
 from tests.hexhub.backup.archives import backup

@@ -11,10 +11,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from hexhub.backup import SMALL_MAX, ignore_progress, replacement
+from hexhub.backup import SMALL_MAX, ignore_progress
 from hexhub.backup.incremental.directory_backend import PRUNING_ROOM, BackupDirectory
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import NotOwner
+from hexhub.backup.restoring import replacement
 from hexhub.backup.schedules.base import IncompleteBackup
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.errors import StorageFull

@@ -13,7 +13,8 @@ from unittest.mock import patch
 import pytest
 
 from cluster import NoLeader
-from hexhub.backup import Header, read
+from hexhub.backup import Header
+from hexhub.backup.archive import read
 from hexhub.backup.directory_listing import BackupFolder
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
@@ -183,7 +184,9 @@ async def test_restore_prefers_the_lost_hub_to_its_replacement(
     site, monkeypatch, lost, replacement, is_older
 ):
     if is_older:
-        monkeypatch.setattr("hexhub.backup.write.Header", lambda has_keys, **rest: Header(**rest))
+        monkeypatch.setattr(
+            "hexhub.backup.archive.write.Header", lambda has_keys, **rest: Header(**rest)
+        )
         monkeypatch.setattr("hexhub.backup.directory_listing.EMPTY_BACKUP_BYTES_MAX", 0)
     real, _ = await back_up_two_hubs(site, lost, replacement)
     assert read.read_header(site.backups / real)[0].empty == (lost != "release")
@@ -469,7 +472,7 @@ async def leave_empty_backup(site, seconds=2):
     }
     (site.folder / "single").mkdir()
     async with site.start("single", **own) as node:
-        with patch("hexhub.backup.write.Header", lambda empty, **fields: Header(**fields)):
+        with patch("hexhub.backup.archive.write.Header", lambda empty, **fields: Header(**fields)):
             name = await site.back_up(node, seconds)
     site.backups.mkdir(exist_ok=True)
     shutil.copy(site.folder / "single/HEXHUB_BACKUP_DIR" / name, site.backups)

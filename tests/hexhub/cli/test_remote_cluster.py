@@ -14,7 +14,7 @@ import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs
 
-from hexhub.backup import read, write
+from hexhub.backup.archive import read, write
 from hexhub.backup.incremental.bucket_backend import BucketUnavailable
 from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.common.transport import SocketTransport

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from cluster import Conflict
-from hexhub.backup import write
+from hexhub.backup.archive import write
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption
 from hexhub.domain.core.encryption import StaleRootSecret

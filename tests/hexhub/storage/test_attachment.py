@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from hexhub.backup import read
+from hexhub.backup.archive import read
 from hexhub.errors import Unavailable
 from hexhub.schema import CachedFile
 from hexhub.storage.backends import backend_of

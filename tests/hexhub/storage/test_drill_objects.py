@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from hexhub.backup.restore import FileBackup
+from hexhub.backup.restoring.restore import FileBackup
 from hexhub.storage.backends import layers_of
 from hexhub.storage.s3 import storage as s3
 from tests.hexhub.cli.commands import operated

@@ -10,7 +10,8 @@ import structlog
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, Record, View
-from hexhub.backup import reencryption, secret, write
+from hexhub.backup import reencryption, secret
+from hexhub.backup.archive import write
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption, settings

@@ -21,7 +21,7 @@ def test_other_files_only_pass_the_setting_on():
         if "anonymous_read" in line and READS_OR_COMPARES.search(line)
     }
     assert found == {
-        ("backup/access.py", '"ANONYMOUS_READ": settings.anonymous_read,'),
+        ("backup/restoring/access.py", '"ANONYMOUS_READ": settings.anonymous_read,'),
         ("hub.py", "return anonymous_access.BY_SETTING[self.access_settings.anonymous_read]"),
         ("node/reloading.py", "anonymous_read=config.anonymous_read,"),
     }

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster import Node, NoLeader, Store
-from hexhub.backup import write
+from hexhub.backup.archive import write
 from hexhub.domain.accounts import permissions, two_factor
 from hexhub.domain.accounts.scopes import CLI_CLIENT_ID
 from hexhub.domain.auth import principals

@@ -31,7 +31,7 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
-from hexhub.backup.part_file import PartFile
+from hexhub.backup.archive.part_file import PartFile
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.threads import run_in_thread
 from hexhub.clock import Clock

@@ -13,7 +13,7 @@ from cluster.lock import LOCK, hold_lock
 from hexhub.backup import catalog
 from hexhub.backup.directory_listing import MARKERS as BACKUP_MARKERS
 from hexhub.backup.incremental.directory_backend import NAMES as INCREMENTAL_NAMES
-from hexhub.backup.restore import CLUSTER, RESTORING
+from hexhub.backup.restoring.restore import CLUSTER, RESTORING
 from hexhub.storage.disk.local import MARKERS, sync_folder
 
 PREFIX = "replaced-"

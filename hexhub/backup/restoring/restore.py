@@ -26,12 +26,12 @@ from hexhub.backup import (
     InvalidBackup,
     Progress,
     copied_tables,
-    read,
     reencryption,
-    restored_fill,
     table_check,
 )
+from hexhub.backup.archive import read
 from hexhub.backup.restored_objects import store_object
+from hexhub.backup.restoring import restored_fill
 from hexhub.clock import utc_now
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage

@@ -1,0 +1,1 @@
+"""Reads and writes backup archives. Incremental backups reuse their source and header."""
