@@ -25,7 +25,7 @@ from pathlib import Path
 
 from bench.support import load, nodes, tables
 from bench.support.nodes import BenchNode
-from hexhub.node.saved_lists import FOLDER
+from hexhub.node.background.saved_lists import FOLDER
 from tests.support import packages
 
 PUBLISHES = 40

@@ -11,8 +11,8 @@ from unittest.mock import patch
 from hexhub import cli
 
 DELAYS = (
-    "hexhub.node.saved_lists.FIRST_SAVE_S",
-    "hexhub.node.storage_tasks.FIRST_SCRUB_S",
+    "hexhub.node.background.saved_lists.FIRST_SAVE_S",
+    "hexhub.node.background.storage_tasks.FIRST_SCRUB_S",
     "hexhub.tasks.expiring_keys.FIRST_AFTER_S",
     "hexhub.tasks.table_integrity.FIRST_S",
 )

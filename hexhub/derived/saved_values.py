@@ -4,7 +4,7 @@ The file is validated on load. Its log position must be in the current database'
 value's row revisions must still match. Any other value is recomputed.
 
 The package catalog and the public registry chunks are saved in `DATA_DIR/derived` at shutdown and
-every ten minutes (`node/saved_lists.py`). The directory is safe to delete.
+every ten minutes (`node/background/saved_lists.py`). The directory is safe to delete.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ CHECK_S = 30.0
 
 
 class MemberHealth:
-    """`node/health_monitor.py` updates it. Until then, and on a single node, nothing is avoided."""
+    """`node/background/health_monitor.py` updates it. Until then, and on a single node, nothing is avoided."""
 
     def __init__(self, node: Node, clock: Clock) -> None:
         self.node = node

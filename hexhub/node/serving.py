@@ -35,13 +35,13 @@ from hexhub.local import control_socket, nodes
 from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
 from hexhub.metrics.page import Metrics
-from hexhub.node import background_tasks
 from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.background import background_tasks
+from hexhub.node.background.health_monitor import HealthMonitor
+from hexhub.node.background.saved_lists import saved_lists
 from hexhub.node.not_ready import NotReadyHandler
 from hexhub.node.peer_discovery import advertised_address, with_free_cluster_port
 from hexhub.node.reloading import SettingsReloader
-from hexhub.node.saved_lists import saved_lists
 from hexhub.node.startup_message import print_banner
 from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.sites import operator as operator_site

@@ -18,7 +18,8 @@ from hexhub import config
 from hexhub.http.listening import bind
 from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
-from hexhub.node import app, background_tasks, serving
+from hexhub.node import app, serving
+from hexhub.node.background import background_tasks
 from hexhub.node.reloading import SettingsReloader
 from hexhub.runtime.task_runner import Task
 from hexhub.timings import Timings

@@ -14,7 +14,8 @@ from hexhub.backup.schedules import base as schedule
 from hexhub.backup.schedules.bucket import BucketSchedule
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.operations import backups
-from hexhub.node import app, health_probes
+from hexhub.node import app
+from hexhub.node.background import health_probes
 from hexhub.outbound.http_client import Client
 from hexhub.tasks import sso_rechecks
 from tests.support.members import PATIENT, MemberNode

@@ -10,7 +10,7 @@ import pytest
 
 from hexhub import config
 from hexhub.clock import Clock
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from hexhub.timings import Timings
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.conftest import cluster as cluster, s3_server as s3_server

@@ -15,7 +15,7 @@ from hexhub.schema import Mail, Setting
 
 ALERTS, TEMPLATE = "problem_alerts", "hub_problem"
 OUTAGE = "outage"
-"""The cause whose email `node/outage_alerts.py` sends, without the queue."""
+"""The cause whose email `node/background/outage_alerts.py` sends, without the queue."""
 REPEAT_AFTER = timedelta(days=1)
 
 

@@ -12,8 +12,8 @@ from hexhub.findings.finding import Finding
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.health.service_state import ServiceState
 from hexhub.mail.text import render_email
-from hexhub.node import problem_alerts
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.background import problem_alerts
+from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
 from hexhub.sites.shared.membership.cluster_members import set_drained

@@ -13,8 +13,8 @@ from hexhub.domain.accounts import suspension
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.findings.finding import Finding
 from hexhub.health.service_state import ServiceState
-from hexhub.node import hub_config_watcher
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.background import hub_config_watcher
+from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import FormerName
 from tests.hexhub.browser import Browser

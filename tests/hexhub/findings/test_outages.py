@@ -9,8 +9,8 @@ from bs4 import BeautifulSoup
 from cluster import Node, NoLeader
 from hexhub.derived.node_state import Evidence, NodeState
 from hexhub.errors import StateConflict, Unavailable
-from hexhub.node import outage_alerts, problem_alerts
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.background import outage_alerts, problem_alerts
+from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.sites.shared.membership.cluster_members import set_drained, transfer
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated

@@ -9,7 +9,7 @@ import pytest
 
 from hexhub.findings import results, runner, schedule
 from hexhub.findings.catalog import SOURCES, VENDOR_TESTS, Cost
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from tests.hexhub.browser import Browser
 from tests.hexhub.storage.conftest import cluster as cluster

@@ -11,8 +11,9 @@ from hexhub.backup.directory_listing import MARKERS
 from hexhub.config import load
 from hexhub.health.reports import BACKUP, EMAIL, SSO, STORAGE, CredentialRejected
 from hexhub.health.verdict import REJECTED_PAUSE_S, Failure, Verdict
-from hexhub.node import health_probes, reloading
-from hexhub.node.health_monitor import HealthMonitor
+from hexhub.node import reloading
+from hexhub.node.background import health_probes
+from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.storage.ownership.fence import FENCE
 from tests.hexhub import hubs
 from tests.hexhub.mail.servers import mail_server

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hexhub import config
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.findings.overview import checked_overview, listed

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hexhub.node.catching_up import LEADER_S, LEADERLESS_S, CatchUp
+from hexhub.node.background.catching_up import LEADER_S, LEADERLESS_S, CatchUp
 
 PATHS = ("/health/live", "/health/read", "/health/ready", "/repo/names")
 SERVING, REFUSING = [200, 200, 200, 200], [200, 503, 503, 503]

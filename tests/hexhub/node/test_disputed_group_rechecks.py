@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from tests.hexhub.node.unequal_members import configure, load, three_members
 from tests.hexhub.storage.maintenance import run_task
 

@@ -10,7 +10,7 @@ import pytest
 from hexhub.config import load
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.formats.configuration.hub_config_file import HubFile
-from hexhub.node import hub_config_watcher
+from hexhub.node.background import hub_config_watcher
 from hexhub.node.reloading import SettingsReloader, apply
 from hexhub.runtime.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub

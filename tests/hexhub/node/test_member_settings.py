@@ -11,7 +11,7 @@ from hexhub.derived.cluster_settings import FILES_INTERVAL_S
 from hexhub.domain.operations import member_settings
 from hexhub.findings.settings import settings_findings
 from hexhub.formats.configuration.strictness import INHERITED
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from hexhub.node.local_settings import COMPARED
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hexhub import config
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 
 MEGABYTE = 1 << 20
 

@@ -9,7 +9,8 @@ import pytest
 
 from hexhub.derived.node_state import Evidence
 from hexhub.http import inactive_node
-from hexhub.node import app, background_tasks
+from hexhub.node import app
+from hexhub.node.background import background_tasks
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.schema import AppliedFile
 from hexhub.storage.ownership import owner_queries

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from hexhub.domain.sso import rechecks
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.node.node_settings import settings_of
 from tests.hexhub.storage.maintenance import metric, publish, run_task

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 
 from hexhub import config
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from hexhub.schema import CachedFile
 from hexhub.storage.disk import local
 from tests.hexhub.cli.route_checks import check_storage

@@ -12,7 +12,7 @@ from hexhub.errors import Unavailable
 from hexhub.mirror.cache.coordinator import SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.node import storage_tasks
+from hexhub.node.background import storage_tasks
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.s3 import client as s3_client, storage as s3

@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from hexhub.errors import StorageFull
 from hexhub.health.reports import STORAGE
 from hexhub.health.verdict import Failure, Verdict
-from hexhub.node import health_probes
+from hexhub.node.background import health_probes
 from hexhub.storage.backends import backend_of
 from hexhub.storage.spool import one_chunk
 from tests.hexhub import hubs

@@ -3,7 +3,7 @@
 import hashlib
 
 from hexhub import config
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from tests.hexhub.packages import package
 
 

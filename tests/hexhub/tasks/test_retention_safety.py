@@ -16,7 +16,7 @@ from hexhub.domain.lifecycle import removals, retention, retention_runs
 from hexhub.domain.operations import batches
 from hexhub.domain.rules import release_rules
 from hexhub.formats.packages.version import Version, latest
-from hexhub.node import background_tasks
+from hexhub.node.background import background_tasks
 from hexhub.schema import (
     AuditRecord,
     ExpiredRelease,

@@ -9,7 +9,7 @@ from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
-from hexhub.node import hub_config_watcher
+from hexhub.node.background import hub_config_watcher
 from hexhub.sites.shared.configuration import hub_config as applying
 from tests.hexhub.sites.shared.configuration.large_configs import NEW, apply, exported_config
 

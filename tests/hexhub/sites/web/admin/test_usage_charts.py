@@ -8,7 +8,7 @@ from aiohttp.web import Response
 
 from cluster import OutcomeUnknown
 from hexhub.domain.catalog import daily_usage
-from hexhub.node import daily_usage as daily_task
+from hexhub.node.background import daily_usage as daily_task
 from hexhub.schema import DailyUsage, Downloads
 from hexhub.sites.shared.content import archives
 from hexhub.sites.web.admin import usage

@@ -11,18 +11,18 @@ from hexhub.backup.schedules import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import (
+from hexhub.node import startup_message
+from hexhub.node.background import (
     daily_usage,
     empty_hub,
     hub_config_watcher,
     outbound_tasks,
     problem_alerts,
     saved_lists,
-    startup_message,
     storage_tasks,
 )
-from hexhub.node.health_monitor import HealthMonitor
-from hexhub.node.outage_alerts import OutageAlerts
+from hexhub.node.background.health_monitor import HealthMonitor
+from hexhub.node.background.outage_alerts import OutageAlerts
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.runtime import allocator
 from hexhub.runtime.task_runner import Task

@@ -12,7 +12,7 @@ from hexhub.findings import conditions, service
 from hexhub.health.reports import EMAIL, NEVER
 from hexhub.health.service_state import ServiceState
 from hexhub.hub import Hub
-from hexhub.node import outbound_tasks
+from hexhub.node.background import outbound_tasks
 from hexhub.runtime.task_runner import Task
 
 INTERVAL_S = 5.0

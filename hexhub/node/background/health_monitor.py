@@ -13,10 +13,10 @@ import structlog
 from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE, CredentialRejected
 from hexhub.health.service_state import Readiness
 from hexhub.hub import Hub
-from hexhub.node import health_probes
-from hexhub.node.catching_up import CatchUp
-from hexhub.node.cluster_log import ClusterLog
-from hexhub.node.health_probes import Probe
+from hexhub.node.background import health_probes
+from hexhub.node.background.catching_up import CatchUp
+from hexhub.node.background.cluster_log import ClusterLog
+from hexhub.node.background.health_probes import Probe
 from hexhub.runtime.task_runner import Task, describe
 from hexhub.sites.shared.membership import cluster_members
 

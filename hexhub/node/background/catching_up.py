@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.hub import Hub
-from hexhub.node.health_probes import IN_SYNC_S
+from hexhub.node.background.health_probes import IN_SYNC_S
 
 LEADER_S = 2.0
 """A voter with current tables has its lease by then, so a restored quorum interrupts no reads."""
