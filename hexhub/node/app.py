@@ -62,9 +62,13 @@ from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.sources import Sources
-from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
-from hexhub.node.check_inputs import CheckInputs
-from hexhub.node.components import (
+from hexhub.node import earlier_departure
+from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
+from hexhub.node.reloading import SettingsReloader, follow_cluster
+from hexhub.node.state_watcher import StateWatcher
+from hexhub.node.wiring import branding, keyring, storage_ownership, storage_sharing
+from hexhub.node.wiring.check_inputs import CheckInputs
+from hexhub.node.wiring.components import (
     backup_schedule,
     create_backfill,
     create_image_proxy,
@@ -72,11 +76,8 @@ from hexhub.node.components import (
     open_member_storage,
     open_provider,
 )
-from hexhub.node.local_settings import LocalSettings
-from hexhub.node.mirrors import MirrorServices, open_mirrors, refetch
-from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
-from hexhub.node.reloading import SettingsReloader, follow_cluster
-from hexhub.node.state_watcher import StateWatcher
+from hexhub.node.wiring.local_settings import LocalSettings
+from hexhub.node.wiring.mirrors import MirrorServices, open_mirrors, refetch
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry

@@ -18,10 +18,10 @@ from hexhub.domain.operations.member_settings import EffectiveValue
 from hexhub.errors import CannotStart
 from hexhub.formats.configuration.strictness import INHERITED
 from hexhub.hub import AccessSettings, Hub, ReloadResult
-from hexhub.node import branding
-from hexhub.node.components import provider_settings
-from hexhub.node.local_settings import LocalSettings, with_inherited
-from hexhub.node.mirrors import upstream_settings
+from hexhub.node.wiring import branding
+from hexhub.node.wiring.components import provider_settings
+from hexhub.node.wiring.local_settings import LocalSettings, with_inherited
+from hexhub.node.wiring.mirrors import upstream_settings
 from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.telemetry import logs
 

@@ -12,7 +12,7 @@ from cluster import Node, NodeSettings, recover
 from hexhub.config import Config
 from hexhub.domain.core import objects
 from hexhub.errors import NotFound
-from hexhub.node import components
+from hexhub.node.wiring import components
 from hexhub.schema import schema
 from hexhub.storage.backends import adapt, backend_of, layers_of
 from hexhub.storage.caches import replica_cache

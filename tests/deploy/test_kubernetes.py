@@ -15,7 +15,8 @@ import yaml
 
 from hexhub.config import check_listening, describe, load
 from hexhub.formats.configuration import mail_server
-from hexhub.node import app, components, serving
+from hexhub.node import app, serving
+from hexhub.node.wiring import components
 from tests.programs import require
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -26,7 +26,7 @@ from hexhub.config import (
     load,
 )
 from hexhub.errors import CannotStart
-from hexhub.node import keyring
+from hexhub.node.wiring import keyring
 from tests.hexhub.example_config import CHECKOUT, configured
 
 CANARY = "canary-9f27c1d0-never-shown-anywhere"

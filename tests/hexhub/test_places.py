@@ -11,7 +11,7 @@ import pytest
 
 from hexhub.config import check_data_dir, data_directories, find_home, load, make_data_dir
 from hexhub.errors import CannotStart
-from hexhub.node.components import open_storage
+from hexhub.node.wiring.components import open_storage
 from tests.ports import free_port
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.config import load
-from hexhub.node.components import provider_settings
+from hexhub.node.wiring.components import provider_settings
 from tests.support.node import ROOT
 
 PAGE = (ROOT / "docs/sso.md").read_text("utf-8")

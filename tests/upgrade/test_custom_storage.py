@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.clock import utc_now
 from hexhub.errors import NotFound
-from hexhub.node import components
+from hexhub.node.wiring import components
 from hexhub.storage import Storage
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.tasks.storage_integrity import IntegrityReport

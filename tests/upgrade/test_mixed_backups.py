@@ -23,7 +23,7 @@ from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
-from hexhub.node import components
+from hexhub.node.wiring import components
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.stalling_proxy import StallingProxy
 from tests.end_to_end.traffic import sha256

@@ -88,7 +88,7 @@ def check_bucket(config: Config) -> Iterator[Finding]:
     """Check bucket permissions by writing, reading and deleting a test object."""
     if config.storage_type == "local":
         return
-    from hexhub.node import components
+    from hexhub.node.wiring import components
 
     try:
         removes_for_good, wrong_region = asyncio.run(_try_bucket(config))
@@ -104,7 +104,7 @@ def check_bucket(config: Config) -> Iterator[Finding]:
 
 async def _try_bucket(config: Config) -> tuple[bool, bool]:
     """Probe the bucket. Return whether deletions are permanent, and whether the region is wrong."""
-    from hexhub.node import components
+    from hexhub.node.wiring import components
     from hexhub.storage.s3.storage import S3Storage
 
     storage = await S3Storage.connect(components.bucket_of(config))

@@ -162,7 +162,7 @@ async def list_entries(options: Options, location: Path | S3Url) -> list[catalog
 
 
 def _connect(options: Options, url: S3Url) -> AbstractAsyncContextManager[BackupBucket]:
-    from hexhub.node import components
+    from hexhub.node.wiring import components
 
     # The bucket is always read from this machine with its settings, even if a hub is selected.
     config = Options(options.data_dir, options.config_file, hub="", connects=False).config

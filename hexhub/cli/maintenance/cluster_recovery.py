@@ -100,7 +100,7 @@ def _find_loosened(options: Options, voters: list[str]) -> list[dict[str, object
     from cluster import ClusterError, NodeSettings
     from cluster.offline import view_on_disk
     from hexhub.domain.operations import member_settings
-    from hexhub.node.local_settings import LocalSettings
+    from hexhub.node.wiring.local_settings import LocalSettings
     from hexhub.schema import schema
 
     config = options.local.own_config if options.local.service else options.config

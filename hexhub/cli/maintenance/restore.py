@@ -51,7 +51,7 @@ class Restore:
         return replace(summary, missing=tuple(sorted({*summary.missing, *self.shortfall.hosted})))
 
     async def _run(self, backup: restore.Backup) -> read.Summary:
-        from hexhub.node import keyring
+        from hexhub.node.wiring import keyring
 
         # Scripts for earlier releases export DATA_DIR, and may configure the service afterwards.
         # They do not use --replace. Without a unit, the shell's settings may be a container's.
@@ -109,7 +109,7 @@ class Restore:
 
     def _decrypt_root_secret(self, backup: restore.Backup) -> bytes | None:
         """None if the node's own secret applies. Another voter may have had another passphrase."""
-        from hexhub.node import keyring
+        from hexhub.node.wiring import keyring
 
         try:
             return read.decrypt_root_secret(backup.header, backup.secret, self.passphrase)
@@ -141,7 +141,7 @@ class Restore:
         click.echo(f"hexhub: moved the previous data to {self.replaced}", err=True)
 
     async def _write(self, backup: restore.Backup, old: bytes, root: bytes) -> read.Summary:
-        from hexhub.node import components, storage_ownership
+        from hexhub.node.wiring import components, storage_ownership
 
         config = self.node.config
         storage = adapt(await components.open_storage(config))
@@ -176,7 +176,7 @@ def _opens(header: Header, root: bytes) -> bool:
 
 async def _check_storage(config: Config, referenced: references.References) -> references.Shortfall:
     """Only read the storage: opening it would modify the files of the previous hub."""
-    from hexhub.node import components
+    from hexhub.node.wiring import components
     from hexhub.storage.s3.storage import S3Storage
 
     def report(reference: references.Reference) -> None:
@@ -197,7 +197,7 @@ async def _check_storage(config: Config, referenced: references.References) -> r
 
 
 def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> None:
-    from hexhub.node.storage_attachment import describe_location
+    from hexhub.node.wiring.storage_attachment import describe_location
 
     location = describe_location(config)
     if shortfall.hosted:
@@ -220,7 +220,7 @@ def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> No
 
 async def _check_destination(config: Config, backup: read.Summary) -> None:
     """Fail while the previous data is still in place, if the backup could not be written."""
-    from hexhub.node import components
+    from hexhub.node.wiring import components
     from hexhub.storage.s3.storage import ReadOnlyBucket, S3Storage
 
     if config.storage_type != "local":

@@ -28,8 +28,8 @@ from hexhub.local.ownership import restore_ownership
 from hexhub.mirror.operations import blocked_preview
 from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
 from hexhub.mirror.upstream_trust import UpstreamTrust
-from hexhub.node.components import bucket_of
-from hexhub.node.mirrors import key_loader, upstream_settings
+from hexhub.node.wiring.components import bucket_of
+from hexhub.node.wiring.mirrors import key_loader, upstream_settings
 from hexhub.schema import schema
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import LocalStorage

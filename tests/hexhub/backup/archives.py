@@ -7,7 +7,7 @@ from pathlib import Path
 from hexhub import config
 from hexhub.backup.archive import read, write
 from hexhub.backup.restoring import restore
-from hexhub.node import components
+from hexhub.node.wiring import components
 from tests.hexhub.hubs import TestHub
 
 PASSPHRASE = "correct horse battery"

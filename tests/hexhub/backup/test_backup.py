@@ -25,7 +25,8 @@ from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.cli.maintenance.backup import verify
 from hexhub.domain.operations import backups
 from hexhub.errors import CannotStart, HubError, StateConflict
-from hexhub.node import app, components
+from hexhub.node import app
+from hexhub.node.wiring import components
 from tests.hexhub import hubs
 from tests.hexhub.backup.archives import PASSPHRASE, backup, create_archive, restore_backup
 from tests.hexhub.hubs import TestHub

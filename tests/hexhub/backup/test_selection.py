@@ -9,7 +9,7 @@ from hexhub.backup import catalog
 from hexhub.backup.incremental.prune import select_retained
 from hexhub.clock import Clock
 from hexhub.errors import CannotStart
-from hexhub.node.components import backup_schedule
+from hexhub.node.wiring.components import backup_schedule
 
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 

@@ -20,7 +20,7 @@ from hexhub.config import Config
 from hexhub.findings import cluster
 from hexhub.findings.finding import Finding
 from hexhub.formats.crypto import signing_key
-from hexhub.node.check_inputs import CheckInputs
+from hexhub.node.wiring.check_inputs import CheckInputs
 from hexhub.storage.s3 import client as s3_client
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated

@@ -12,7 +12,7 @@ from hexhub.domain.operations import member_settings
 from hexhub.findings.settings import settings_findings
 from hexhub.formats.configuration.strictness import INHERITED
 from hexhub.node.background import background_tasks
-from hexhub.node.local_settings import COMPARED
+from hexhub.node.wiring.local_settings import COMPARED
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.node.unequal_members import configure, load, three_members

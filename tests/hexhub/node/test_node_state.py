@@ -264,7 +264,7 @@ async def without_queries(destination):
 async def test_unmounted_storage_is_not_used_as_new(tmp_path, monkeypatch, path, way_out):
     volume, away = tmp_path / path, tmp_path / "away"
     with monkeypatch.context() as mounted:
-        mounted.setattr("hexhub.node.storage_ownership.mount_point", lambda folder: folder)
+        mounted.setattr("hexhub.node.wiring.storage_ownership.mount_point", lambda folder: folder)
         async with operated(tmp_path, storage_path=str(volume)) as node:
             await publish(node.hub, "acorn")
     volume.rename(away)

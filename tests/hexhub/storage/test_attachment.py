@@ -70,7 +70,7 @@ async def test_another_hubs_storage_is_detached_and_left_unchanged(tmp_path):
 
 
 async def test_a_copy_is_accepted_and_the_outdated_original_is_detached(tmp_path, monkeypatch):
-    monkeypatch.setattr("hexhub.node.storage_attachment.SAMPLE_SIZE", 1)
+    monkeypatch.setattr("hexhub.node.wiring.storage_attachment.SAMPLE_SIZE", 1)
     old, new = tmp_path / "old", tmp_path / "new"
     await fill(tmp_path, "acorn", storage_path=str(old))
     shutil.copytree(old, new)

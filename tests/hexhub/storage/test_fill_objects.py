@@ -10,7 +10,7 @@ import pytest
 
 from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.node import components
+from hexhub.node.wiring import components
 from hexhub.schema import CachedFile
 from hexhub.sites.shared.membership import cluster_changes
 from hexhub.storage.disk import disk_reserve

@@ -14,7 +14,7 @@ from hexhub.backup.incremental.bucket_backend import BackupBucket
 from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.node.components import backup_bucket_of, bucket_of
+from hexhub.node.wiring.components import backup_bucket_of, bucket_of
 from hexhub.storage.s3 import client as s3_client, diagnosis
 from hexhub.storage.s3.storage import S3Storage
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio

@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from hexhub.config import load
-from hexhub.node import components
+from hexhub.node.wiring import components
 from hexhub.storage.s3.storage import PART, Bucket, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets

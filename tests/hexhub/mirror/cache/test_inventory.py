@@ -11,4 +11,6 @@ ROOT = Path(hexhub.__file__).parent
 def test_only_the_mirror_and_its_assembly_use_the_cache_index():
     use = re.compile(r"mirror(\(call\))?\.(index|verified\.index)\b")
     files = (file for file in ROOT.rglob("*.py") if not file.is_relative_to(ROOT / "mirror"))
-    assert [file for file in files if use.search(file.read_text())] == [ROOT / "node/mirrors.py"]
+    assert [file for file in files if use.search(file.read_text())] == [
+        ROOT / "node/wiring/mirrors.py"
+    ]

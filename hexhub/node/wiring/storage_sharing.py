@@ -15,7 +15,7 @@ from cluster import Node
 from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
-from hexhub.node import components, storage_ownership
+from hexhub.node.wiring import components, storage_ownership
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
 from hexhub.storage.caches.replica_cache import ReplicaCache

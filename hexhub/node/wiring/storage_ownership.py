@@ -12,7 +12,7 @@ from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
 from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
-from hexhub.node.storage_attachment import StorageAttachment, describe_location
+from hexhub.node.wiring.storage_attachment import StorageAttachment, describe_location
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership.storage_ownership import Ownership, Rule
