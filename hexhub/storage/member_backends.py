@@ -131,13 +131,14 @@ class MemberDisk(PeerStorage):
 
     async def store_copy(self, spooled: Spooled) -> None:
         """Store an object of the bucket on this disk. Raises StorageFull above the disk reserve."""
-        async with self._claim_copy(self.local, [spooled.checksum], spooled.size):
+        async with self._copies.claim_copy(self.local, [spooled.checksum], spooled.size):
             await self.local.put(spooled)
 
     async def _store_for_read(self, spooled: Spooled) -> None:
-        async with self._claim_copy(self._destination, [spooled.checksum], spooled.size):
-            await self._destination.put(spooled)
-        await self._hand_over([spooled])
+        destination = self._copies.destination
+        async with self._copies.claim_copy(destination, [spooled.checksum], spooled.size):
+            await destination.put(spooled)
+        await self._writer.hand_over([spooled])
 
     async def open(self, checksum: bytes) -> Blob:
         """Open an object. During a migration, the bucket supplies one that no peer can."""

@@ -45,7 +45,7 @@ PATCHED_CONSTANTS = {
     "group_commit.IDLE_S",
     "package_values.TIME_SLICE_S",
     "peer_discovery.FIND_S",
-    "peers.FRAME_TIMEOUT_S",
+    "protocol.FRAME_TIMEOUT_S",
     "s3_client.THROTTLE_S",
     "table_scans.PAUSE_S",
     "table_scans.TIME_SLICE_S",

@@ -20,7 +20,7 @@ from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.local import StoredBlob
-from hexhub.storage.peers.storage import NoRoomToFetch
+from hexhub.storage.peers.fetching import NoRoomToFetch
 from hexhub.storage.spool import Spool
 
 T = TypeVar("T")

@@ -12,7 +12,7 @@ from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.journal import Journal
-from hexhub.storage.peers import storage as peers
+from hexhub.storage.peers import fetching, protocol
 from tests.hexhub.storage.peer_nodes import RESERVE, storage_nodes
 
 SMALL = [os.urandom(1000) for _ in range(40)]
@@ -51,8 +51,10 @@ def leave_free(nodes, monkeypatch):
 async def test_a_batch_is_collected_from_all_peers(nodes, monkeypatch, older):
     if older:
         nodes[1].schema = nodes[2].schema = 3
-        monkeypatch.setattr(peers, "_request", msgspec.msgpack.Decoder(peers.Get | peers.Put))
-    monkeypatch.setattr(peers, "WRITE_BATCH_BYTES", 7000)
+        monkeypatch.setattr(
+            protocol, "_request", msgspec.msgpack.Decoder(protocol.Get | protocol.Put)
+        )
+    monkeypatch.setattr(fetching, "WRITE_BATCH_BYTES", 7000)
     contents = [*SMALL[:20], LARGE, b"", *SMALL[20:]]
     await store(nodes[1], contents[::2])
     await store(nodes[2], contents[1::2])
@@ -126,7 +128,7 @@ async def test_a_replica_at_its_disk_reserve_serves_without_caching(nodes, monke
     replica.role = "replica"
     await store(nodes[1], [SMALL[0], LARGE])
     leave_free(RESERVE)
-    monkeypatch.setattr(peers, "UNSTORED_MAX", 1000)
+    monkeypatch.setattr(fetching, "UNSTORED_MAX", 1000)
     blob = await replica.storage.open(sha256(SMALL[0]))
     assert await blob.read() == SMALL[0]
     assert [chunk async for chunk in blob.chunks(10, 20)] == [SMALL[0][10:20]]
@@ -179,7 +181,7 @@ async def test_a_file_that_is_prefetched_during_a_pause_reaches_every_voter(node
 async def test_a_large_prefetched_file_reaches_each_voter_that_retains_its_headroom(
     nodes, monkeypatch
 ):
-    data, little = bytes(peers.UNSTORED_MAX + 1), RESERVE + disk_reserve.HEADROOM
+    data, little = bytes(fetching.UNSTORED_MAX + 1), RESERVE + disk_reserve.HEADROOM
     free = {nodes[0].folder: 1 << 40, nodes[1].folder: little + 2 * len(data)}
     monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: free.get(folder, little))
     with disk_reserve.caching_on_request():

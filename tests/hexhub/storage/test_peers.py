@@ -14,7 +14,7 @@ import pytest
 from cluster import NoQuorum
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.storage.disk.local import Damaged
-from hexhub.storage.peers import storage as peers
+from hexhub.storage.peers import protocol
 from tests.hexhub.storage.maintenance import unreadable
 from tests.hexhub.storage.object_io import inaccessible
 from tests.hexhub.storage.peer_nodes import storage_nodes
@@ -62,10 +62,10 @@ async def test_a_joining_member_does_not_count_toward_the_quorum(tmp_path: Path)
 async def test_a_stalled_member_does_not_count_toward_the_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(peers, "FRAME_TIMEOUT_S", 0.2)
+    monkeypatch.setattr(protocol, "FRAME_TIMEOUT_S", 0.2)
     async with storage_nodes(tmp_path, 3) as nodes:
         for node in nodes[1:]:
-            node.streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
+            node.streams.serve(protocol.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(NoQuorum):
             await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
@@ -114,7 +114,7 @@ async def test_an_object_that_no_peer_has_is_not_found(tmp_path: Path) -> None:
 async def test_a_timed_out_peer_fetch_raises_unavailable(tmp_path: Path) -> None:
     async with storage_nodes(tmp_path, 2) as nodes:
         nodes[0].clock.timings.object_fetch_wait_s = 0.1
-        nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
+        nodes[1].streams.serve(protocol.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(Unavailable, match="still being replicated"):
             await nodes[0].storage.open(NAME)
 
@@ -169,7 +169,7 @@ async def test_a_peer_object_with_a_wrong_checksum_is_rejected(tmp_path: Path) -
 async def test_a_closed_storage_stops_serving_peers(tmp_path: Path) -> None:
     async with storage_nodes(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
-        async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, _):
+        async with nodes[0].streams.open("n2", protocol.SERVICE) as (reader, _):
             await nodes[1].read(NAME)
             await nodes[1].storage.close()
             assert await reader.read() is None
@@ -198,7 +198,7 @@ async def test_a_sweep_waits_for_a_member_that_is_unavailable_or_behind(tmp_path
 async def test_a_malformed_peer_message_closes_the_stream(tmp_path: Path, frame: bytes) -> None:
     async with (
         storage_nodes(tmp_path, 2) as nodes,
-        nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer),
+        nodes[0].streams.open("n2", protocol.SERVICE) as (reader, writer),
     ):
         await writer.write(frame)
         assert await reader.read() is None

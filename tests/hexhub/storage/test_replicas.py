@@ -14,7 +14,7 @@ from hexhub.sites.shared.membership.cluster_objects import ObjectCopy
 from hexhub.storage import open_referenced
 from hexhub.storage.backends import backend_of
 from hexhub.storage.caches import replica_cache
-from hexhub.storage.peers import storage as peers
+from hexhub.storage.peers import protocol
 from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import backdate
@@ -71,7 +71,7 @@ async def test_only_voters_count_toward_the_quorum(nodes, voters, uploader):
 
 async def test_voters_never_contact_or_wait_for_a_replica(voters, replica):
     handler = Mock()
-    replica.streams.serve(peers.SERVICE, handler)
+    replica.streams.serve(protocol.SERVICE, handler)
     await voters[0].storage.put(voters[0].spooled(A))
     with pytest.raises(NotFound):
         await voters[0].read(name(B))
@@ -187,7 +187,7 @@ async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
     copy = ObjectCopy(
         clock=replica.clock,
         inventory=nodes[0].storage.inventory,
-        members=nodes[0].storage._members,
+        members=nodes[0].storage._members.current,
         targets=sorted(after),
         copies=len(after) // 2 + 1,
     )

@@ -12,7 +12,7 @@ import pytest
 
 from hexhub.errors import StorageFull
 from hexhub.storage import Spooled
-from hexhub.storage.peers import storage as peers, stream_pool
+from hexhub.storage.peers import protocol, stream_pool
 from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes
 
 
@@ -56,7 +56,7 @@ async def test_a_stream_that_has_ended_meanwhile_is_replaced(
     async with storage_nodes(tmp_path, 2) as nodes:
         opened = StreamCounter(nodes[0], monkeypatch)
         await nodes[0].storage.put(small(nodes[0], 1))
-        for task in list(nodes[1].storage._serving):
+        for task in list(nodes[1].storage._server.tasks):
             task.cancel()
         await nodes[0].storage.put(small(nodes[0], 2))
         assert nodes[1].holds(small(nodes[0], 2).checksum)
@@ -68,13 +68,13 @@ async def test_a_removed_member_cannot_use_an_existing_stream(
 ) -> None:
     async with (
         storage_nodes(tmp_path, 2) as nodes,
-        nodes[1].streams.open("n1", peers.SERVICE) as (reader, writer),
+        nodes[1].streams.open("n1", protocol.SERVICE) as (reader, writer),
     ):
-        asks = msgspec.msgpack.encode(peers.Get(bytes(32)))
+        asks = msgspec.msgpack.encode(protocol.Get(bytes(32)))
         await writer.write(asks)
         assert await reader.read() is not None
         left = [member for member in nodes[0].members() if member.name != "n2"]
-        monkeypatch.setattr(nodes[0].storage, "_members", lambda: left)
+        monkeypatch.setattr(nodes[0].storage._members, "current", lambda: left)
         await writer.write(asks)
         assert await reader.read() is None
 
@@ -87,14 +87,14 @@ async def test_an_older_member_receives_small_objects_through_a_separate_request
     async def older(_: object, reader: Any, writer: Any) -> None:
         while (frame := await reader.read()) is not None:
             request = msgspec.msgpack.decode(frame)
-            await writer.write(peers.SEND)
+            await writer.write(protocol.SEND)
             piece = await reader.read()
             assert len(piece) == request["size"]
             got.append(piece)
-            await writer.write(peers.KEPT)
+            await writer.write(protocol.KEPT)
 
     async with storage_nodes(tmp_path, 2) as nodes:
-        nodes[1].streams.serve(peers.SERVICE, older)
+        nodes[1].streams.serve(protocol.SERVICE, older)
         for number in range(2):
             await nodes[0].storage.put(small(nodes[0], number))
         assert got == [small(nodes[0], number).data for number in range(2)]
@@ -120,8 +120,8 @@ async def test_a_full_peer_disk_is_reported_and_the_stream_is_reused(
 
 async def test_an_object_with_a_wrong_checksum_is_not_stored(tmp_path: Path) -> None:
     async with storage_nodes(tmp_path, 2) as nodes:
-        async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer):
-            invalid = peers.Put(bytes(32), 4, data=b"oops")
+        async with nodes[0].streams.open("n2", protocol.SERVICE) as (reader, writer):
+            invalid = protocol.Put(bytes(32), 4, data=b"oops")
             await writer.write(msgspec.msgpack.encode(invalid))
             assert await reader.read() is None
         assert not list((nodes[1].folder / "storage").glob("??/*"))

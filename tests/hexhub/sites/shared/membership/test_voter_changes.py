@@ -16,7 +16,7 @@ from hexhub.errors import StateConflict, Unavailable
 from hexhub.node import app
 from hexhub.schema import AuditRecord, CachedFile
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety
-from hexhub.storage.peers import reachability, storage as peers
+from hexhub.storage.peers import protocol, reachability
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
@@ -60,10 +60,10 @@ class Cluster:
         await self.stacks.pop(name).aclose()
 
     def block(self):
-        self.first.hub.node.streams.serve(peers.SERVICE, AsyncMock())
+        self.first.hub.node.streams.serve(protocol.SERVICE, AsyncMock())
 
     def unblock(self):
-        self.first.hub.node.streams.serve(peers.SERVICE, self.first.hub.storage._serve)
+        self.first.hub.node.streams.serve(protocol.SERVICE, self.first.hub.storage._server.serve)
 
     async def publish(self, name):
         content = package(name, "1.0.0")
