@@ -14,7 +14,8 @@ from hexhub.errors import NotFound, Unavailable
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.peers.storage import PeerStorage
-from hexhub.storage.s3.storage import S3Blob, S3Storage
+from hexhub.storage.s3.downloads import S3Blob
+from hexhub.storage.s3.storage import S3Storage
 
 MEMBER_MARKERS = ".hexhub-members"
 """Separate from the ownership markers, whose presence means that a storage is in use."""
@@ -92,15 +93,15 @@ class MemberBucket(S3Storage):
 
     async def write_member_marker(self, name: str) -> None:
         """Create a marker for other members to read. Raises Unavailable."""
-        await self._write_key(self._member_key(name), name.encode())
+        await self.connection.write_key(self._member_key(name), name.encode())
 
     async def has_member_marker(self, name: str) -> bool:
         """Whether another member's marker is in this bucket. Raises Unavailable."""
-        return await self._read_key(self._member_key(name), len(name)) == name.encode()
+        return await self.connection.read_key(self._member_key(name), len(name)) == name.encode()
 
     async def delete_member_marker(self, name: str) -> None:
         """Delete a marker of this member. Raises Unavailable."""
-        await self._delete_key(self._member_key(name))
+        await self.connection.delete_key(self._member_key(name))
 
     def _member_key(self, name: str) -> str:
         return self._key_of(f"{MEMBER_MARKERS}/{name}")

@@ -46,7 +46,7 @@ PATCHED_CONSTANTS = {
     "package_values.TIME_SLICE_S",
     "peer_discovery.FIND_S",
     "protocol.FRAME_TIMEOUT_S",
-    "s3_client.THROTTLE_S",
+    "retries.THROTTLE_S",
     "table_scans.PAUSE_S",
     "table_scans.TIME_SLICE_S",
 }

@@ -26,7 +26,7 @@ from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.storage.ownership import storage_ownership as ownership
-from hexhub.storage.s3.storage import Bucket
+from hexhub.storage.s3.client import Bucket
 
 RESCAN_EVERY = timedelta(hours=23)
 """Less than a day, so that a daily schedule rescans every time."""

@@ -111,7 +111,7 @@ async def _try_bucket(config: Config) -> tuple[bool, bool]:
     try:
         async with asyncio.timeout(BUCKET_S):
             await storage.check()
-        return storage.removes_for_good, storage.wrong_region
+        return storage.removes_for_good, storage.connection.wrong_region
     except TimeoutError:
         raise Unavailable(
             f"the bucket {config.s3_bucket} did not respond within {BUCKET_S:.0f} seconds"

@@ -96,7 +96,8 @@ async def _probe_storage(hub: Hub) -> str:
         problem = _wrong_storage(hub) or await hub.files.spool.write_check.find_problem()
         return problem or (await _probe_storage_write(hub) if _must_prove_writes(hub) else "")
     bucket = layers_of(hub.storage).bucket
-    return str(bucket.diagnosis) if bucket and bucket.diagnosis else "the storage cannot be written"
+    diagnosis = bucket.connection.diagnosis if bucket else None
+    return str(diagnosis) if diagnosis else "the storage cannot be written"
 
 
 def _must_prove_writes(hub: Hub) -> bool:

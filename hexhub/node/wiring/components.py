@@ -42,8 +42,9 @@ from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.storage.peers.storage import PeerStorage
+from hexhub.storage.s3.client import Bucket
 from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
-from hexhub.storage.s3.storage import Bucket, ReadOnlyBucket, S3Storage
+from hexhub.storage.s3.storage import ReadOnlyBucket, S3Storage
 from hexhub.storage.spool import Spool
 
 JOURNALS = "arriving"
@@ -83,7 +84,7 @@ async def open_bucket(config: Config, clock: Clock = SYSTEM_CLOCK) -> MemberBuck
         await bucket.check()
         if not bucket.removes_for_good:
             structlog.get_logger().warning("deleted objects remain in the bucket", fix=VERSIONS)
-        if bucket.wrong_region:
+        if bucket.connection.wrong_region:
             structlog.get_logger().warning("the bucket is in another region", fix=REGION)
     except Unavailable as error:  # start anyway, and serve local data until it recovers
         structlog.get_logger().warning("the bucket is unavailable", reason=str(error))

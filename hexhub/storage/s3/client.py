@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import ssl
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -15,20 +14,10 @@ from typing import Any
 from hexhub.errors import CannotStart
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.outbound import trust_store
+from hexhub.storage.s3 import retries
 
-TRIES = 5
 READ_S = 20.0
-THROTTLE_S, THROTTLE_MAX_S = 0.5, 4.0
-"""The first and the longest delay after HTTP 429."""
 MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
-PERMANENT_ERRORS = frozenset(
-    {
-        *("403", "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch"),
-        *("InvalidToken", "ExpiredToken", "NoCredentialsError", "PartialCredentialsError"),
-        *("404", "NoSuchBucket", "301", "PermanentRedirect", "AuthorizationHeaderMalformed"),
-    }
-)
-"""Error codes and SDK exceptions that a retry cannot fix."""
 NEEDS_EXTRA = (
     "S3 requires the s3 extra, which is not installed: install hexhub[s3] instead of hexhub, "
     "or add aiobotocore to the environment"
@@ -52,7 +41,7 @@ class Bucket:
     kms_key: str | None = None
     ca_file: Path | None = None
     inherited: frozenset[str] = field(default=frozenset(), compare=False)
-    """The keys of `s3_diagnosis.BACKUP_SETTINGS` for which a backup uses the storage's settings."""
+    """The keys of `diagnosis.BACKUP_SETTINGS` for which a backup uses the storage's settings."""
 
 
 def check_extra(storage_type: str, backup_dir: object = None) -> None:
@@ -82,7 +71,7 @@ def new_client(bucket: Bucket, connect_s: float) -> Any:
         connect_timeout=connect_s,
         read_timeout=READ_S,
         max_pool_connections=32,
-        retries={"mode": "standard", "total_max_attempts": TRIES},
+        retries={"mode": "standard", "total_max_attempts": retries.TRIES},
         s3={"addressing_style": "path" if bucket.path_style else "virtual"},
         # The SDK would presign URLs with version 2 in older regions. Buckets created since June
         # 2020, KMS encryption and most other servers reject that.
@@ -110,18 +99,8 @@ def _session() -> Any:
     session = get_session()
     parsers = session.get_component("response_parser_factory")
     parsers.set_parser_defaults(timestamp_parser=_parse_timestamp)
-    session.register("needs-retry.s3", _throttle_delay)
+    session.register("needs-retry.s3", retries.throttle_delay)
     return session
-
-
-def _throttle_delay(response: Any, attempts: int, **_: object) -> float | None:
-    """Return the delay before retrying after HTTP 429, which the SDK does not retry by status."""
-    if response is None or response[0].status_code != 429 or attempts >= TRIES:
-        return None
-    delay = THROTTLE_S * 2.0 ** (attempts - 1) * random.uniform(0.5, 1)
-    with suppress(ValueError):  # Retry-After may also be a date
-        delay = max(delay, int(response[0].headers.get("retry-after", "0")))
-    return min(delay, THROTTLE_MAX_S)
 
 
 def _parse_timestamp(value: object) -> Any:

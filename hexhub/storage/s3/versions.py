@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from hexhub.errors import CannotStart
-from hexhub.storage.s3.client import PERMANENT_ERRORS, delete_object, error_code
+from hexhub.storage.s3.client import delete_object, error_code
+from hexhub.storage.s3.retries import PERMANENT_ERRORS
 
 LOCKED = frozenset({"InvalidRequest", "ObjectLocked"})
 """The error codes for a version under Object Lock. Amazon S3 returns AccessDenied instead."""

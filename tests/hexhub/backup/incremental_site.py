@@ -8,7 +8,7 @@ import pytest
 from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.domain.operations import backups
 from hexhub.schema import Release
-from hexhub.storage.s3 import client as s3_client
+from hexhub.storage.s3 import retries
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.storage import buckets
@@ -40,7 +40,7 @@ class Site:
         return await asyncio.to_thread(run, *words, environ=environ)
 
     async def keys(self):
-        return {item["Key"] async for item in self.bucket._list("")}
+        return {item["Key"] async for item in self.bucket.connection.list_keys("")}
 
     async def names(self):
         return [entry.name for entry in await self.bucket.entries()]
@@ -55,7 +55,7 @@ class Site:
 
 @pytest.fixture
 async def site(s3_server, tmp_path, monkeypatch):
-    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr(retries, "TRIES", 1)
     monkeypatch.setattr("hexhub.backup.secret.COST", 16)
     monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_backups)
     direct = await buckets.make_bucket(s3_server, prefix="hub")

@@ -21,7 +21,7 @@ from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
 from hexhub.storage.ownership import storage_ownership as ownership
-from hexhub.storage.s3 import storage as s3
+from hexhub.storage.s3 import connection, uploads
 from tests.hexhub.backup.incremental_site import site as site
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
@@ -35,7 +35,7 @@ def checksum(body):
 
 
 async def test_a_run_uploads_only_changes_and_the_manifest_last(site, monkeypatch):
-    monkeypatch.setattr(s3, "LIST_PAGE_SIZE", 5)
+    monkeypatch.setattr(connection, "LIST_PAGE_SIZE", 5)
     await site.back_up()
     stamp = site.hub.topics.stamp(("hexpm", "acorn"))
     await site.back_up()
@@ -444,7 +444,7 @@ async def test_backups_and_storage_can_share_a_prefix(site, s3_server):
 
 
 async def test_a_large_object_is_uploaded_in_parts(site):
-    body = random.Random(0).randbytes(s3.PART + 1)
+    body = random.Random(0).randbytes(uploads.PART + 1)
     plant(site.folder / "old/data/storage", body)
 
     def reference(tx):

@@ -21,7 +21,7 @@ from hexhub.findings import cluster
 from hexhub.findings.finding import Finding
 from hexhub.formats.crypto import signing_key
 from hexhub.node.wiring.check_inputs import CheckInputs
-from hexhub.storage.s3 import client as s3_client
+from hexhub.storage.s3 import retries
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.doctor_settings import settings
@@ -254,7 +254,7 @@ async def test_doctor_checks_smtp_without_sending_email(tmp_path: Path) -> None:
 def test_doctor_reports_an_unreachable_bucket(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr(retries, "TRIES", 1)
     environ = {
         "STORAGE_TYPE": "s3",
         "S3_BUCKET": "hub",

@@ -22,7 +22,8 @@ from aiohttp.web import BaseRequest, Response, Server, ServerRunner, StreamRespo
 from moto.moto_server.werkzeug_app import MotoRequestHandler, create_backend_app
 from werkzeug.serving import make_server
 
-from hexhub.storage.s3.storage import PROBE_INTERVAL_S, Bucket, S3Storage
+from hexhub.storage.s3.client import Bucket
+from hexhub.storage.s3.storage import PROBE_INTERVAL_S, S3Storage
 
 CODES = {
     404: "NoSuchUpload",
@@ -77,7 +78,7 @@ async def make_bucket(server: str, **more: str) -> Bucket:
     name = f"hub-{uuid.uuid4().hex[:12]}"
     bucket = Bucket(name=name, endpoint=server, path_style=True, **KEYS, **more)
     storage = await S3Storage.connect(bucket)
-    await storage._client.create_bucket(Bucket=name)
+    await storage.connection.client.create_bucket(Bucket=name)
     await storage.close()
     return bucket
 

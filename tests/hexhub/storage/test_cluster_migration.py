@@ -170,7 +170,7 @@ async def test_hybrid_storage_does_not_evict_the_objects_of_a_migration(cluster,
 
 
 async def test_a_lost_bucket_does_not_trap_the_cluster(cluster, s3_server, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.retries.TRIES", 1)
     name = (await buckets.make_bucket(s3_server)).name
     async with buckets.faulty(s3_server) as (proxy, faults):
         (first,) = await cluster.form(settings(proxy, name, "local"))
@@ -195,7 +195,7 @@ async def test_a_lost_bucket_does_not_trap_the_cluster(cluster, s3_server, monke
 async def test_a_single_node_does_not_start_with_an_unreachable_bucket(
     cluster, s3_server, monkeypatch
 ):
-    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.retries.TRIES", 1)
     name = (await buckets.make_bucket(s3_server)).name
     async with buckets.faulty(s3_server) as (proxy, faults):
         (first,) = await cluster.form(settings(proxy, name, "local"))

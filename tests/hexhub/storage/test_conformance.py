@@ -14,7 +14,8 @@ from hexhub.storage import Spooled, Storage
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.probe import probe
-from hexhub.storage.s3.storage import PART, S3Storage
+from hexhub.storage.s3.storage import S3Storage
+from hexhub.storage.s3.uploads import PART
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.object_io import pieces, put, read

@@ -14,7 +14,7 @@ async def test_intact_objects_are_skipped_and_removed_ones_are_erased_again(
     tmp_path, s3_server, monkeypatch
 ):
     async def versions():
-        found = await bucket._client.list_object_versions(
+        found = await bucket.connection.client.list_object_versions(
             Bucket=bucket.bucket_name, Prefix=bucket._object_prefix
         )
         return {
@@ -27,7 +27,7 @@ async def test_intact_objects_are_skipped_and_removed_ones_are_erased_again(
     async with operated(tmp_path, **await bucket_settings(s3_server)) as node:
         hub, archive = node.hub.hub, tmp_path / "hub.tar.gz"
         bucket = layers_of(hub.storage).bucket
-        await bucket._client.put_bucket_versioning(
+        await bucket.connection.client.put_bucket_versioning(
             Bucket=bucket.bucket_name, VersioningConfiguration={"Status": "Enabled"}
         )
         for name in ("acorn", "leaked"):

@@ -15,7 +15,7 @@ from hexhub.mirror.client.response_body import Fetched
 from hexhub.node.background import storage_tasks
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.disk import disk_reserve
-from hexhub.storage.s3 import client as s3_client, storage as s3
+from hexhub.storage.s3 import retries, storage as s3
 from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings
 from tests.hexhub.cli.commands import operated
@@ -97,7 +97,7 @@ async def test_scrub_hashes_every_object_within_its_period(hub):
 async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
     tmp_path, s3_server, monkeypatch
 ):
-    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr(retries, "TRIES", 1)
     bucket = await buckets.make_bucket(s3_server)
     async with (
         buckets.faulty(s3_server) as (address, faults),
@@ -177,7 +177,7 @@ async def test_known_outage_does_not_wait_for_the_bucket(s3_server, monkeypatch)
     clock = ManualClock(Timings(s3_outage_wait_s=0))
     storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server), clock)
     monkeypatch.setattr(storage, "_head", lambda _: asyncio.Event().wait())
-    storage.last_error = "EndpointConnectionError"
+    storage.connection.last_error = "EndpointConnectionError"
     with pytest.raises(Unavailable):
         await storage.open(bytes(32))
     await storage.close()

@@ -20,8 +20,9 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.backends import backend_of
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.disk.local import Damaged, LocalStorage
-from hexhub.storage.s3 import client as s3_client, storage as s3
-from hexhub.storage.s3.storage import PART, S3Storage
+from hexhub.storage.s3 import retries, storage as s3
+from hexhub.storage.s3.storage import S3Storage
+from hexhub.storage.s3.uploads import PART
 from hexhub.storage.spool import Spool
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package
@@ -34,7 +35,7 @@ from tests.support.clock import ManualClock
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(s3_client, "TRIES", 2)
+    monkeypatch.setattr(retries, "TRIES", 2)
 
 
 @pytest.fixture
@@ -190,7 +191,7 @@ async def test_an_older_object_does_not_stand_in_for_an_upload_that_failed(
 
 async def versions(storage: S3Storage) -> int:
     """Versions and marks of every object."""
-    page = await storage._client.list_object_versions(Bucket=storage.bucket_name)
+    page = await storage.connection.client.list_object_versions(Bucket=storage.bucket_name)
     return len(page.get("Versions", ())) + len(page.get("DeleteMarkers", ()))
 
 
@@ -199,7 +200,7 @@ async def versioned(
     proxied: tuple[S3Storage, Faults],
 ) -> tuple[S3Storage, Faults]:
     storage, _ = proxied
-    await storage._client.put_bucket_versioning(
+    await storage.connection.client.put_bucket_versioning(
         Bucket=storage.bucket_name, VersioningConfiguration={"Status": "Enabled"}
     )
     return proxied

@@ -15,7 +15,7 @@ from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.node.wiring.components import backup_bucket_of, bucket_of
-from hexhub.storage.s3 import client as s3_client, diagnosis
+from hexhub.storage.s3 import diagnosis, retries
 from hexhub.storage.s3.storage import S3Storage
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.hexhub.storage.buckets import probe
@@ -54,7 +54,7 @@ def isolated(monkeypatch):
     monkeypatch.setattr(socket, "getaddrinfo", resolve_locally)
     monkeypatch.setenv("NO_PROXY", "*")
     monkeypatch.setenv("no_proxy", "*")
-    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr(retries, "TRIES", 1)
 
 
 @pytest.fixture
@@ -82,17 +82,17 @@ async def assert_reported(storage, error, cause, setting):
     assert PASSWORD not in str(raised.value)
     if error is Unavailable:
         assert not await probe(storage)
-        assert cause in storage.diagnosis.cause
-        assert setting in storage.diagnosis.fix
+        assert cause in storage.connection.diagnosis.cause
+        assert setting in storage.connection.diagnosis.fix
     for private in (BUCKET, USER, "127.0.0.1", ".test"):
-        assert private not in str(storage.diagnosis)
+        assert private not in str(storage.connection.diagnosis)
 
 
 @pytest.mark.parametrize("server", ["http", "https"])
 async def test_correct_settings_have_no_diagnosis(connect, server):
     async with connect(server, {}) as storage:
         await storage.check()
-        assert (await probe(storage), storage.diagnosis) == (True, None)
+        assert (await probe(storage), storage.connection.diagnosis) == (True, None)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ async def test_a_wrong_region_is_detected_and_disables_redirects(connect):
         async with connect("https", changes) as storage:
             storage.redirects = True
             await storage.check()
-            assert storage.wrong_region == invalid
+            assert storage.connection.wrong_region == invalid
             assert (await storage.redirect(bytes(32)) is None) == invalid
 
 
@@ -180,9 +180,9 @@ async def test_clock_skew_is_diagnosed_until_it_is_corrected(connect, monkeypatc
         await assert_reported(storage, Unavailable, "clocks", "NTP")
         with pytest.raises(Unavailable):
             await storage.open(bytes(32))
-        assert "clocks" in storage.diagnosis.cause, "a HEAD response has no error code"
+        assert "clocks" in storage.connection.diagnosis.cause, "a HEAD response has no error code"
         monkeypatch.setattr(botocore.auth, "get_current_datetime", now)
-        assert (await probe(storage), storage.diagnosis) == (True, None)
+        assert (await probe(storage), storage.connection.diagnosis) == (True, None)
 
 
 async def test_a_probe_finds_the_cause_of_a_failed_download(connect):
@@ -191,19 +191,19 @@ async def test_a_probe_finds_the_cause_of_a_failed_download(connect):
         with pytest.raises(Unavailable):
             await storage.open(bytes(32))
         assert not await probe(storage)
-        assert storage.diagnosis.fix == "correct AWS_SECRET_ACCESS_KEY"
+        assert storage.connection.diagnosis.fix == "correct AWS_SECRET_ACCESS_KEY"
 
 
 async def test_a_probe_that_times_out_between_retries_reports_the_attempt(connect, monkeypatch):
-    monkeypatch.setattr(s3_client, "TRIES", 100)
+    monkeypatch.setattr(retries, "TRIES", 100)
     async with connect("http", {"AWS_S3_SCHEME": ""}) as storage:
         for seconds in (0.1, 1, 10, 60):  # until the first attempt ends before the probe does
             storage.clock.timings.s3_probe_s = seconds
             assert not await probe(storage)
-            if "in time" not in storage.diagnosis.cause:
+            if "in time" not in storage.connection.diagnosis.cause:
                 break
-        assert storage.last_error == "TimeoutError"
-        assert storage.diagnosis.fix == "set AWS_S3_SCHEME=http"
+        assert storage.connection.last_error == "TimeoutError"
+        assert storage.connection.diagnosis.fix == "set AWS_S3_SCHEME=http"
 
 
 async def test_an_unresponsive_server_is_diagnosed_as_a_timeout(connect):
@@ -211,7 +211,7 @@ async def test_an_unresponsive_server_is_diagnosed_as_a_timeout(connect):
         async with connect("http", {"AWS_S3_PORT": str(silent.getsockname()[1])}) as storage:
             storage.clock.timings.s3_probe_s = 0.1
             assert not await probe(storage)
-            assert "in time" in storage.diagnosis.cause
+            assert "in time" in storage.connection.diagnosis.cause
 
 
 async def test_the_backup_bucket_names_its_own_settings(connect):
@@ -261,7 +261,7 @@ async def test_a_past_cause_does_not_explain_a_later_failure(connect, monkeypatc
         monkeypatch.setattr(storage.guard, "before_write", refuse)
         with pytest.raises(Unavailable, match="another hub"):
             await storage.put(SimpleNamespace(checksum=bytes(32)))
-        assert storage.diagnosis is None
+        assert storage.connection.diagnosis is None
 
 
 def test_every_named_setting_exists(tmp_path):

@@ -9,8 +9,9 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk import disk_reserve
-from hexhub.storage.s3 import client as s3_client, storage as s3
-from hexhub.storage.s3.storage import Archived, S3Storage
+from hexhub.storage.s3 import retries, storage as s3
+from hexhub.storage.s3.connection import Archived
+from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.object_io import put, read
@@ -19,7 +20,7 @@ from tests.support.clock import ManualClock
 
 @pytest.fixture
 async def proxy(s3_server, monkeypatch):
-    monkeypatch.setattr(s3_client, "THROTTLE_S", 0.001)
+    monkeypatch.setattr(retries, "THROTTLE_S", 0.001)
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
         yield replace(bucket, endpoint=address), faults
@@ -45,7 +46,7 @@ def spool(tmp_path):
 async def test_deleting_a_missing_key_succeeds(storage, faults):
     faults.refuse = lambda request: request.method == "DELETE" and (404, "NoSuchKey")
     await storage.delete_marker("absent")
-    assert storage.last_error is None
+    assert storage.connection.last_error is None
     if isinstance(storage, BackupBucket):
         assert await storage.delete_blob(bytes(32))
         faults.refuse = lambda request: (404, "NoSuchKey") if len(faults.seen) > 1 else (429, "")
@@ -57,7 +58,7 @@ async def test_deleting_a_missing_key_succeeds(storage, faults):
 
 
 async def test_object_lock_is_reported_without_failing_the_check(storage, faults, spool):
-    await storage._client.put_bucket_versioning(
+    await storage.connection.client.put_bucket_versioning(
         Bucket=storage.bucket_name, VersioningConfiguration={"Status": "Enabled"}
     )
 
@@ -71,14 +72,14 @@ async def test_object_lock_is_reported_without_failing_the_check(storage, faults
     checksum = await put(storage, spool, b"secret")
     with pytest.raises(CannotStart, match=f"Object Lock.*{checksum.hex()}"):
         await storage.erase(checksum)
-    assert storage.last_error is None
+    assert storage.connection.last_error is None
     assert await storage.missing([checksum]) == [checksum]
 
 
 async def test_versioning_without_delete_markers_is_reported(storage, faults):
     faults.no_delete_markers = True
     for status, expected in (("Enabled", False), ("Suspended", True)):
-        await storage._client.put_bucket_versioning(
+        await storage.connection.client.put_bucket_versioning(
             Bucket=storage.bucket_name, VersioningConfiguration={"Status": status}
         )
         await storage.check()
@@ -89,7 +90,11 @@ async def test_versioning_without_delete_markers_is_reported(storage, faults):
 async def test_the_check_does_not_require_the_versioning_state(storage, faults, refusal):
     faults.refuse = lambda request: "versioning" in request.query and refusal
     await storage.check()
-    assert (storage.removes_for_good, storage.last_error, storage.diagnosis) == (True, None, None)
+    assert (
+        storage.removes_for_good,
+        storage.connection.last_error,
+        storage.connection.diagnosis,
+    ) == (True, None, None)
 
 
 async def test_an_archived_object_is_named_and_is_no_outage(storage, faults, spool):
@@ -99,7 +104,7 @@ async def test_an_archived_object_is_named_and_is_no_outage(storage, faults, spo
         await read(storage, checksum)
     with pytest.raises(Archived, match="owner is archived"):
         await storage.read_marker("owner")
-    assert (storage.last_error, storage.damaged) == (None, 0)
+    assert (storage.connection.last_error, storage.damaged) == (None, 0)
 
 
 async def test_throttling_is_retried_a_limited_number_of_times(storage, faults, spool):
@@ -109,7 +114,7 @@ async def test_throttling_is_retried_a_limited_number_of_times(storage, faults, 
     faults.seen.clear()
     with pytest.raises(Unavailable, match="TooManyRequests"):
         await storage.list_markers()
-    assert len(faults.seen) == s3_client.TRIES
+    assert len(faults.seen) == retries.TRIES
 
 
 async def test_the_check_requires_the_permission_to_list(storage, faults):
@@ -121,12 +126,12 @@ async def test_the_check_requires_the_permission_to_list(storage, faults):
 async def test_a_deleted_bucket_is_not_writable(storage):
     storage.clock.stop()
     assert await storage.writable()
-    await storage._client.delete_bucket(Bucket=storage.bucket_name)
+    await storage.connection.client.delete_bucket(Bucket=storage.bucket_name)
     storage.clock.advance(s3.LISTING_INTERVAL_S + 1)
     assert not await storage.writable()
-    storage.last_error = None  # as after a HEAD request, which returns an ordinary 404
+    storage.connection.last_error = None  # as after a HEAD request, which returns an ordinary 404
     assert not await storage.writable()
-    await storage._client.create_bucket(Bucket=storage.bucket_name)
+    await storage.connection.client.create_bucket(Bucket=storage.bucket_name)
     assert await buckets.probe(storage)
 
 

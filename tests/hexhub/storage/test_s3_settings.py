@@ -12,7 +12,9 @@ import pytest
 
 from hexhub.config import load
 from hexhub.node.wiring import components
-from hexhub.storage.s3.storage import PART, Bucket, S3Storage
+from hexhub.storage.s3.client import Bucket
+from hexhub.storage.s3.storage import S3Storage
+from hexhub.storage.s3.uploads import PART
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.object_io import put, read

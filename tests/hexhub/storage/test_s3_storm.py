@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.storage.s3 import client as s3_client
+from hexhub.storage.s3 import retries
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
@@ -24,7 +24,7 @@ ILLS = (503, 500, 0)
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(s3_client, "TRIES", 1)  # so that a fault is felt, and not smoothed over
+    monkeypatch.setattr(retries, "TRIES", 1)  # so that a fault is felt, and not smoothed over
 
 
 async def inject_faults(faults: Faults, chance: random.Random, over: asyncio.Event) -> None:

@@ -31,11 +31,11 @@ async def assert_out_of_service(cluster, member, setting):
 
 
 async def keys_of(member):
-    return [item["Key"] async for item in member.sharing.bucket._list("hub/")]
+    return [item["Key"] async for item in member.sharing.bucket.connection.list_keys("hub/")]
 
 
 async def copy_prefix(member, to):
-    client, name = member.sharing.bucket._client, member.sharing.bucket.bucket_name
+    client, name = member.sharing.bucket.connection.client, member.sharing.bucket.bucket_name
     for key in await keys_of(member):
         source = {"Bucket": name, "Key": key}
         await client.copy_object(Bucket=name, Key=to + key.removeprefix("hub"), CopySource=source)
@@ -149,7 +149,7 @@ async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_ser
 
 
 async def test_an_outage_or_a_dead_member_is_not_verified(cluster, s3_server, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.retries.TRIES", 1)
     s3 = await bucket_settings(s3_server)
     async with buckets.faulty(s3_server) as (proxy, faults):
         first, second, third = await cluster.form(s3, s3, settings(proxy, s3["s3_bucket"]))
@@ -171,7 +171,7 @@ async def test_an_outage_or_a_dead_member_is_not_verified(cluster, s3_server, mo
 async def test_a_reconfigured_member_refuses_uploads_until_it_is_verified(
     cluster, s3_server, monkeypatch
 ):
-    monkeypatch.setattr("hexhub.storage.s3.client.TRIES", 1)
+    monkeypatch.setattr("hexhub.storage.s3.retries.TRIES", 1)
     s3 = await bucket_settings(s3_server)
     async with buckets.faulty(s3_server) as (proxy, faults):
         (first,) = await cluster.form(settings(proxy, s3["s3_bucket"]))

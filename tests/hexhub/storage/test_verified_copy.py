@@ -77,7 +77,7 @@ async def test_each_layer_of_hybrid_storage_repairs_the_other(tmp_path, s3_serve
         decay(path)
         assert await copy(storage) == BODY == path.read_bytes()
 
-        await bucket._put_key(bucket._key(NAME), BODY[::-1])
+        await bucket.connection.put_key(bucket._key(NAME), BODY[::-1])
         with pytest.raises(Damaged):
             await copy(bucket)
         with pytest.raises(Damaged):

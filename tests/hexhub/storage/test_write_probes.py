@@ -25,7 +25,7 @@ async def test_an_idle_voter_tests_a_write_while_a_member_fails(tmp_path, s3_ser
         hub = running.hub
         probe = health_probes.configured(hub)[STORAGE]
         with monkeypatch.context() as quota:
-            quota.setattr(backend_of(hub.storage)._client, "put_object", reject)
+            quota.setattr(backend_of(hub.storage).connection.client, "put_object", reject)
             assert await probe() == ""
             failure = Failure(member="hub2", work=STORAGE, problem="full", is_isolated=False)
             hub.health.verdict = Verdict((failure,))

@@ -105,7 +105,7 @@ def _storage_diagnosis(hub: Hub) -> dict[str, str]:
     layers = layers_of(hub.storage)
     if layers.directory and layers.directory.is_full():
         return {"cause": "the storage volume is full", "fix": DISK_FULL_FIX}
-    diagnosis = layers.bucket.diagnosis if layers.bucket else None
+    diagnosis = layers.bucket.connection.diagnosis if layers.bucket else None
     return diagnosis._asdict() if diagnosis else {}
 
 
