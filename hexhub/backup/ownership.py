@@ -8,9 +8,10 @@ from cluster import Node
 from hexhub.backup import copied_tables
 from hexhub.clock import Clock
 from hexhub.errors import StateConflict
-from hexhub.storage.ownership import location_state, storage_ownership as ownership
+from hexhub.storage.ownership import location_state
 from hexhub.storage.ownership.fence import Destination
-from hexhub.storage.ownership.storage_ownership import Marker, Rule, Status
+from hexhub.storage.ownership.owner_markers import Marker, Status, write_claim
+from hexhub.storage.ownership.rule import RESTORE_ADVICE, Rule, require_claimable
 
 DESTINATION = location_state.NAMES["backups"]
 
@@ -28,7 +29,7 @@ def describe_problem(status: Status) -> str | None:
     """Why this cluster must not write to the destination, or None."""
     state, reason, command = location_state.present(status, "backups")
     if status.needs_restore:
-        return f"{reason}. {ownership.RESTORE_ADVICE}"
+        return f"{reason}. {RESTORE_ADVICE}"
     if state == "needs_takeover":
         return f"{reason}. If no other hub uses it, run `{command}`; otherwise change HEXHUB_BACKUP_DIR"
     return None if state == "owned" else reason
@@ -65,7 +66,7 @@ class BackupOwnership:
         """Take ownership, also of the backups of the clusters in `found`."""
         self.require_member()
         before = await self.check(destination)
-        ownership.require_claimable(before, DESTINATION, force=force)
+        require_claimable(before, DESTINATION, force=force)
         await self.rule.claim(destination, before, found)
         await self.check(destination)
 
@@ -83,7 +84,7 @@ class BackupOwnership:
         self.require_member()
         if (status := await self.check(destination)).state != "empty":
             return status
-        await ownership.write_claim(destination, self.rule.marker())
+        await write_claim(destination, self.rule.marker())
         return await self.check(destination)
 
     def _owner(self, status: Status) -> Marker:

@@ -6,11 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from hexhub.findings.finding import Finding
-from hexhub.storage.ownership.storage_ownership import (
-    RESTORE_ADVICE,
-    advise_detached,
-    describe_empty_hub,
-)
+from hexhub.storage.ownership.rule import RESTORE_ADVICE, describe_empty_hub
+from hexhub.storage.ownership.storage_ownership import advise_detached
 
 CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"

@@ -13,7 +13,7 @@ from hexhub.backup.ownership import BackupOwnership, NotOwner
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.storage.ownership.fence import Destination
-from hexhub.storage.ownership.storage_ownership import Marker
+from hexhub.storage.ownership.owner_markers import Marker
 
 RENEW_S = backups.LEASE.total_seconds() / 4
 RELEASE_TIMEOUT_S = 3.0

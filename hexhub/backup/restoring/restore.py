@@ -37,7 +37,9 @@ from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.disk.local import sync_folder
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.disk.marker_files import OWNER
+from hexhub.storage.ownership import owner_markers
+from hexhub.storage.ownership.storage_ownership import Backend
 
 RESTORING = "restoring"
 CLUSTER = "cluster"
@@ -143,7 +145,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     staging_dir = begin(target.data_dir)
     backend = backend_of(target.storage)
     writes_shared = target.shared_storage and not header.tables_only
-    claims = writes_shared and await ownership.is_unused(backend)
+    claims = writes_shared and await owner_markers.is_unused(backend)
     if target.has_replaced_data and not target.shared_storage:
         await _protect_objects(backend, header)
     checked = await backup.unpack(staging_dir, target.storage, progress)
@@ -152,8 +154,8 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     )
     cluster, checked = await _verify_and_rekey(staging_dir / CLUSTER, target, checked, old)
     copied_tables.mark(staging_dir / CLUSTER)
-    if claims and not await ownership.list_claims(backend):
-        await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
+    if claims and not await owner_markers.list_claims(backend):
+        await owner_markers.write_claim(backend, owner_markers.Marker(cluster, target.node))
     with contextlib.suppress(FileNotFoundError):
         (target.data_dir / CLUSTER).rmdir()
     (staging_dir / CLUSTER).rename(target.data_dir / CLUSTER)
@@ -163,13 +165,13 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     return checked
 
 
-async def _protect_objects(backend: ownership.Backend, header: Header) -> None:
+async def _protect_objects(backend: Backend, header: Header) -> None:
     """Record the original hub as the owner of existing objects, so that deletion needs a takeover.
 
     Without a marker, storage inside the data directory belongs to any hub that runs there.
     """
-    if ownership.OWNER not in await backend.list_markers() and not await backend.is_empty():
-        await ownership.write_claim(backend, ownership.Marker(header.cluster, header.node))
+    if OWNER not in await backend.list_markers() and not await backend.is_empty():
+        await owner_markers.write_claim(backend, owner_markers.Marker(header.cluster, header.node))
 
 
 async def _unpack(

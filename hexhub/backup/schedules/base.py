@@ -34,7 +34,7 @@ from hexhub.health.reports import BACKUP, ESSENTIAL
 from hexhub.health.verdict import Verdict
 from hexhub.runtime.task_runner import Task, describe
 from hexhub.storage.ownership.fence import FENCE, Destination
-from hexhub.storage.ownership.storage_ownership import Status
+from hexhub.storage.ownership.owner_markers import Status
 
 RETRY_S = 60.0
 ASSIGNMENT_POLL_S = 1.0

@@ -25,7 +25,7 @@ from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 from hexhub.storage.s3.client import Bucket
 
 RESCAN_EVERY = timedelta(hours=23)
@@ -39,7 +39,7 @@ class _Cache:
     """State that is valid while no other member or cluster has changed the destination."""
 
     uploader: Uploader
-    owner: ownership.Marker
+    owner: owner_markers.Marker
     token: str
     scanned_at: datetime
     prune_at: datetime | None

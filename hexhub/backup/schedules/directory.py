@@ -23,7 +23,7 @@ from hexhub.backup.threads import run_in_thread
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import describe
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 from hexhub.storage.ownership.fence import Destination
 
 MEMBER = "member-"
@@ -83,12 +83,12 @@ class DirectorySchedule(Schedule):
 
     async def _check_ownership(
         self, destination: Destination, source: write.Source
-    ) -> ownership.Status:
+    ) -> owner_markers.Status:
         """Check the markers, after adopting a directory from a release that wrote none."""
         guard = self.ownership(source)
         status = await guard.check(destination)
         if status.state == "unclaimed" and guard.rule.is_member() and await self._is_ours(source):
-            await ownership.write_claim(destination, guard.rule.marker())
+            await owner_markers.write_claim(destination, guard.rule.marker())
             return await guard.check(destination)
         if status.state == "owned":
             await self._delete_leftovers(source.node)

@@ -27,7 +27,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration import s3_url
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 
 T = TypeVar("T")
 CLOCK_TOLERANCE = timedelta(hours=1)
@@ -102,7 +102,7 @@ class Selection:
 
     async def _choose(self, source: BackupBucket | BackupFolder) -> list[catalog.Entry]:
         """Return the backups in their order, up to the selected one."""
-        headers, owner = await source.read_headers(), await ownership.read_owner(source)
+        headers, owner = await source.read_headers(), await owner_markers.read_owner(source)
         entries = catalog.order(headers, owner)
         entry, skipped = catalog.select(
             entries, self.at, include_incomplete=self.include_incomplete

@@ -15,7 +15,8 @@ from hexhub.local.mounts import mount_point
 from hexhub.node.wiring.storage_attachment import StorageAttachment, describe_location
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
-from hexhub.storage.ownership.storage_ownership import Ownership, Rule
+from hexhub.storage.ownership.rule import Rule
+from hexhub.storage.ownership.storage_ownership import Ownership
 
 SAMPLE_SIZE = 10
 PREDECESSOR = "predecessor"

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Literal, NamedTuple
 
 from hexhub.storage.ownership.ledger import Kind
-from hexhub.storage.ownership.storage_ownership import Status, describe_empty_hub
+from hexhub.storage.ownership.owner_markers import Status
+from hexhub.storage.ownership.rule import describe_empty_hub
 
 NAMES: dict[Kind, str] = {"storage": "the storage", "backups": "the backup destination"}
 

@@ -20,7 +20,7 @@ from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 from hexhub.storage.s3 import connection, uploads
 from tests.hexhub.backup.incremental_site import site as site
 from tests.hexhub.browser import Browser
@@ -262,7 +262,7 @@ async def test_a_displaced_run_neither_commits_nor_deletes(site, monkeypatch, ri
         if rival == "member":
             await site.take_lease(minutes=3)
         else:
-            await ownership.take_over(site.bucket, ownership.Marker("other"))
+            await owner_markers.take_over(site.bucket, owner_markers.Marker("other"))
         return await original(*arguments)
 
     monkeypatch.setattr(BackupBucket, during, displace)

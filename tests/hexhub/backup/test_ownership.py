@@ -20,7 +20,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.ownership import ledger
-from hexhub.storage.ownership.storage_ownership import EMPTY_PREDECESSOR
+from hexhub.storage.ownership.rule import EMPTY_PREDECESSOR
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run

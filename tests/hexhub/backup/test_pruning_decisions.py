@@ -90,7 +90,7 @@ async def test_only_a_member_adopts_a_directory_and_only_without_an_owner(
     tmp_path, monkeypatch, state, is_member
 ):
     place, claim = Directory(tmp_path, monkeypatch, {entry(0): OURS}), AsyncMock()
-    monkeypatch.setattr(directory.ownership, "write_claim", claim)
+    monkeypatch.setattr(directory.owner_markers, "write_claim", claim)
     place.guard.check.return_value.state = state
     place.guard.rule.is_member.return_value = is_member
     await place.schedule._check_ownership(Mock(), place.source)
@@ -237,7 +237,7 @@ async def test_a_destination_without_its_marker_or_a_refused_claim_changes_nothi
     guard.check = AsyncMock(return_value=Mock(owner=None))
     with pytest.raises(NotOwner, match="lost the ownership marker"):
         await guard.require_owner(Mock())
-    monkeypatch.setattr(directory.ownership, "require_claimable", Mock(side_effect=NotOwner))
+    monkeypatch.setattr("hexhub.backup.ownership.require_claimable", Mock(side_effect=NotOwner))
     with pytest.raises(NotOwner):
         await guard.claim(Mock(), set(), force=False)
     assert not guard.rule.claim.called

@@ -239,7 +239,7 @@ async def test_a_restored_hub_accepts_writes_immediately_after_a_disaster(drill)
 
 
 async def test_an_original_that_ignores_queries_is_found_when_it_changes(drill, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.ownership.storage_ownership.list_claims", without_queries)
+    monkeypatch.setattr("hexhub.storage.ownership.owner_markers.list_claims", without_queries)
     async with drill.start("production") as production:
         await drill.fill(production)
         await check_ownership(production)

@@ -3,7 +3,7 @@
 import pytest
 
 from hexhub.storage.ownership.location_state import present
-from hexhub.storage.ownership.storage_ownership import Status
+from hexhub.storage.ownership.owner_markers import Status
 
 
 @pytest.mark.parametrize("kind", ["storage", "backups"])

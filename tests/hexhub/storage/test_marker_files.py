@@ -11,7 +11,7 @@ import pytest
 
 from hexhub.backup.directory_listing import MARKERS, BackupFolder
 from hexhub.storage.disk import marker_files
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 
 CLAIM = b'{"cluster": "ours"}'
 
@@ -82,13 +82,13 @@ def test_neither_a_query_nor_a_concurrent_member_takes_the_spare(tmp_path):
 async def test_an_objection_and_a_takeover_work_without_space(tmp_path):
     folder, destination = create_markers(tmp_path), BackupFolder(tmp_path)
     await destination.write_marker("writer-ours-copy", CLAIM)
-    assert (await ownership.evaluate(destination, "ours")).diverged
+    assert (await owner_markers.evaluate(destination, "ours")).diverged
 
     store_token(folder, b"takeover")
-    await ownership.take_over(destination, ownership.Marker("restored"))
+    await owner_markers.take_over(destination, owner_markers.Marker("restored"))
 
     assert json.loads((folder / "owner").read_bytes())["cluster"] == "restored"
-    assert (await ownership.evaluate(destination, "restored")).state == "owned"
-    displaced = (await ownership.evaluate(destination, "ours")).displaced("ours")
+    assert (await owner_markers.evaluate(destination, "restored")).state == "owned"
+    displaced = (await owner_markers.evaluate(destination, "ours")).displaced("ours")
     assert [each.cluster for each in displaced] == ["restored"]
     store_token(folder, b"sweep")

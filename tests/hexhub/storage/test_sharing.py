@@ -10,7 +10,7 @@ from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety, storage_sharing
 from hexhub.storage.disk import disk_reserve
-from hexhub.storage.ownership import storage_ownership as ownership
+from hexhub.storage.ownership import owner_markers
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.s3_settings import settings
@@ -55,7 +55,7 @@ async def test_other_endpoints_and_hybrid_storage_share_a_bucket_and_leave_it_un
 
         await eventually(is_clean)
         await first.sharing.bucket.write_member_marker("left-by-a-crash")
-        assert await ownership.is_unused(first.sharing.bucket)
+        assert await owner_markers.is_unused(first.sharing.bucket)
         await cluster.publish(second)
         await cluster.assert_served_by(first)
 

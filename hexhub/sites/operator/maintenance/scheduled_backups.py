@@ -16,7 +16,7 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.ownership import location_state
-from hexhub.storage.ownership.storage_ownership import require_claimable
+from hexhub.storage.ownership.rule import require_claimable
 
 routes = Routes(operator_pipeline)
 

@@ -25,7 +25,7 @@ from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.backends import is_caching_paused, layers_of
 from hexhub.storage.disk.disk_reserve import caching_on_request
 from hexhub.storage.ownership import location_state
-from hexhub.storage.ownership.storage_ownership import require_claimable
+from hexhub.storage.ownership.rule import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import IntegrityReport
 from hexhub.tasks.storage_migration import Status, StorageMigration

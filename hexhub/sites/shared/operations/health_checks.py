@@ -13,7 +13,7 @@ from hexhub.hub import Hub
 from hexhub.sites.shared.membership import cluster_members, storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.backends import layers_of
-from hexhub.storage.ownership.storage_ownership import RESTORE_ADVICE, describe_empty_hub
+from hexhub.storage.ownership.rule import RESTORE_ADVICE, describe_empty_hub
 
 NOT_REACHED = "not reachable by other voters"
 PERMISSIONS_EXPIRED = "no quorum, so only downloads without a key work"

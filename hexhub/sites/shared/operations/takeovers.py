@@ -11,7 +11,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError, StateConflict
 from hexhub.hub import Hub
-from hexhub.storage.ownership.storage_ownership import Status
+from hexhub.storage.ownership.owner_markers import Status
 
 SUCCESSOR_WAIT_S = 5.0
 STORAGE = "the storage"
