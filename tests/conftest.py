@@ -12,7 +12,7 @@ from hypothesis import given, strategies
 
 from tests import iris, programs
 from tests.cluster.chaos.nets import may_make_namespaces
-from tests.end_to_end.mix import require_mix
+from tests.end_to_end.support.mix import require_mix
 from tests.support import run_directory
 
 pytest_plugins = ["tests.tiers", "tests.ci.plugin", "tests.ci.shards", "tests.ci.subjects"]
@@ -22,10 +22,10 @@ pytest.register_assert_rewrite(
     "tests.cluster.maintenance.sample_rows",
     "tests.deploy.constraints",
     "tests.deploy.generated_config",
-    "tests.end_to_end.device_flow",
-    "tests.end_to_end.production_install",
-    "tests.end_to_end.restores",
-    "tests.end_to_end.setup_lab",
+    "tests.end_to_end.support.device_flow",
+    "tests.end_to_end.support.production_install",
+    "tests.end_to_end.support.restores",
+    "tests.end_to_end.support.setup_lab",
     "tests.hexhub.backup.archives",
     "tests.hexhub.cli.checked_commands",
     "tests.hexhub.cli.export_site",

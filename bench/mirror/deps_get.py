@@ -43,7 +43,7 @@ from bench.support import mock_upstream, nginx, phase_monitor, tables
 from bench.support.mock_upstream import MockUpstream
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.crypto import signing_key
-from tests.end_to_end.mix import mix_home
+from tests.end_to_end.support.mix import mix_home
 from tests.support.shared_clock import SharedClock
 
 COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}

@@ -33,7 +33,7 @@ from bench.support.mock_upstream import FRESHNESS, VERSION, MockUpstream
 from bench.support.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.settings import UpstreamSettings
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 
 Project = Sequence[str]
 

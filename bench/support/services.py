@@ -11,7 +11,7 @@ from pathlib import Path
 
 from bench.support import nginx, nodes
 from bench.support.nodes import BenchNode
-from tests.end_to_end.minio import Minio
+from tests.end_to_end.support.minio import Minio
 
 BARE_AIOHTTP = """
 import asyncio, sys, uvloop

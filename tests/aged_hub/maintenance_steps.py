@@ -12,7 +12,7 @@ from pathlib import Path
 from hexhub import schema as s
 from tests.aged_hub.nodes import Node, eventually
 from tests.aged_hub.site import Site
-from tests.end_to_end.minio import Minio
+from tests.end_to_end.support.minio import Minio
 from tests.ports import free_ports
 from tests.support import aged_hub as aged
 

@@ -17,7 +17,7 @@ import pytest
 
 from tests.deploy.fake_nodes import BROWSER, FakeNode
 from tests.deploy.generated_config import generated
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.programs import require
 from tests.support.own_network import own_network
 from tests.support.polling import until

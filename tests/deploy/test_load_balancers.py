@@ -10,7 +10,7 @@ import yaml
 from hexhub.formats.network import time_budgets
 from tests.deploy.fake_nodes import BROWSER, FakeNode
 from tests.deploy.generated_config import proxy_file, traefik_blocks
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.support.polling import until
 
 HEX_TIMEOUT_S = 15

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 import pytest
 
 from tests.deploy.generated_config import proxy_file
-from tests.end_to_end import balancers, hex_clients
-from tests.end_to_end.device_flow import WAIT_S, create_account, shown_address
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support import balancers, hex_clients
+from tests.end_to_end.support.device_flow import WAIT_S, create_account, shown_address
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.end_to_end.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
 from tests.support.node import RunningNode
 
 

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 import pytest
 
 from hexhub.formats.dependencies import lockfile
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 

@@ -15,10 +15,10 @@ import pytest
 from hexhub.formats.dependencies.build_downloads import tool_url
 from hexhub.snippets import Target, render
 from tests import programs
-from tests.end_to_end import balancers, hex_clients
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.nif_packages import LINUX, NIFS, nif_package
+from tests.end_to_end.support import balancers, hex_clients
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.nif_packages import LINUX, NIFS, nif_package
 from tests.hexhub.packages import plain_tar
 from tests.support import members
 from tests.support.node import RunningNode

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 
 pytestmark = [pytest.mark.subject("clients", "application"), pytest.mark.mix]

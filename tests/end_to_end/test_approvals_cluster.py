@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.end_to_end.rebar3_hex import Rebar3Hex
+from tests.end_to_end.support.rebar3_hex import Rebar3Hex
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 

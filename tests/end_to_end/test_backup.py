@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.backup_page import archive_blocks
+from tests.end_to_end.support.backup_page import archive_blocks
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode, run
 

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.disks import ext4, fill_completely, in_memory
+from tests.end_to_end.support.disks import ext4, fill_completely, in_memory
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import backdate, plant
 from tests.support import hex_upstream

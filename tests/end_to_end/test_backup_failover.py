@@ -7,9 +7,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
-from tests.end_to_end.stalling_proxy import StallingProxy
-from tests.end_to_end.traffic import package, sha256
+from tests.end_to_end.support.minio import BUCKET, PASSWORD, USER, Minio
+from tests.end_to_end.support.stalling_proxy import StallingProxy
+from tests.end_to_end.support.traffic import package, sha256
 from tests.support import members
 from tests.support.polling import PATIENCE_S, until
 

@@ -18,10 +18,10 @@ import pytest
 
 from hexhub.clock import utc_now
 from hexhub.local import control_socket
-from tests.end_to_end import balancers
 from tests.end_to_end.breakable import FORBIDDEN, FULL_DISK, BreakableNode, Link, event_loop
-from tests.end_to_end.minio import BUCKET, Minio
-from tests.end_to_end.person import Person
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.minio import BUCKET, Minio
+from tests.end_to_end.support.person import Person
 from tests.hexhub.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support import hex_upstream, provider as providers

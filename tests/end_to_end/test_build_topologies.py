@@ -7,9 +7,9 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from hexhub.formats.network import time_budgets
-from tests.end_to_end import balancers
-from tests.end_to_end.nif_packages import nif_package
-from tests.end_to_end.setup_lab import ORIGINS, assert_builds, fetched, running_lab
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.nif_packages import nif_package
+from tests.end_to_end.support.setup_lab import ORIGINS, assert_builds, fetched, running_lab
 from tests.ports import free_ports
 from tests.support import setup_page
 from tests.support.node import RunningNode

@@ -6,10 +6,10 @@ from itertools import count
 
 import pytest
 
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry

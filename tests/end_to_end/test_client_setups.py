@@ -22,15 +22,15 @@ import yaml
 
 from hexhub.formats.packages.tarball import read_metadata
 from tests.deploy.generated_config import generated
-from tests.end_to_end import balancers, hex_clients
-from tests.end_to_end.blocking_proxy import blocking_proxy
-from tests.end_to_end.ci_claims import JOB
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.device_flow import shown_address
-from tests.end_to_end.fake_time import Clock
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import write_project
-from tests.end_to_end.person import Person
+from tests.end_to_end.support import balancers, hex_clients
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.ci_claims import JOB
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.device_flow import shown_address
+from tests.end_to_end.support.fake_time import Clock
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import write_project
+from tests.end_to_end.support.person import Person
 from tests.ports import free_port
 from tests.support import members, setup_page
 from tests.support.issuer import issuing_beside

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.fake_time import Clock
-from tests.end_to_end.person import Person
+from tests.end_to_end.support.fake_time import Clock
+from tests.end_to_end.support.person import Person
 from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.support.node import PASSWORD, RunningNode

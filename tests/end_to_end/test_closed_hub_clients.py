@@ -3,11 +3,11 @@
 import pytest
 
 from hexhub.snippets import Target, ci_workflows, render
-from tests.end_to_end import hex_clients
-from tests.end_to_end.blocking_proxy import blocking_proxy
-from tests.end_to_end.ci_claims import JOB
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import write_project
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.ci_claims import JOB
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import write_project
 from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.node import RunningNode

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end import balancers
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
-from tests.end_to_end.rebar3_hex import USER_AGENT
-from tests.end_to_end.traffic import (
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support.rebar3_hex import USER_AGENT
+from tests.end_to_end.support.traffic import (
     MixDeveloper,
     Private,
     Traffic,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.clean import Checkout, Machine, blocks
+from tests.end_to_end.support.clean import Checkout, Machine, blocks
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
 from tests.support.polling import until

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.clean import mark_installed
+from tests.end_to_end.support.clean import mark_installed
 from tests.ports import free_ports
 from tests.support.node import PASSWORD
 from tests.support.polling import until

@@ -9,9 +9,9 @@ from functools import partial
 import pytest
 
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S
-from tests.end_to_end.minio import Minio
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support.minio import Minio
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support import generated_upstream, listed_files, members
 from tests.support.members import MemberNode, Members
 from tests.support.node import RunningNode

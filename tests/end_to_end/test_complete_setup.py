@@ -11,9 +11,9 @@ from contextlib import ExitStack
 import pytest
 
 from tests import programs
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.nif_packages import nif_package
-from tests.end_to_end.setup_lab import (
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.nif_packages import nif_package
+from tests.end_to_end.support.setup_lab import (
     ORIGINS,
     assert_builds,
     fetched,
@@ -21,7 +21,7 @@ from tests.end_to_end.setup_lab import (
     running_lab,
     selector,
 )
-from tests.end_to_end.signing_keys import rotate
+from tests.end_to_end.support.signing_keys import rotate
 from tests.support import setup_page
 from tests.support.origins import Origin
 from tests.support.packages import mix_project, rebar3_project, tarball

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.clean import Machine, blocks
-from tests.end_to_end.mix import mix_home, write_project
+from tests.end_to_end.support.clean import Machine, blocks
+from tests.end_to_end.support.mix import mix_home, write_project
 from tests.ports import free_ports
 from tests.support.node import ROOT
 from tests.support.packages import mix_project, tarball

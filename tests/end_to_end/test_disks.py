@@ -12,7 +12,7 @@ import pytest
 from cluster import ClusterError, Node, NodeSettings
 from cluster.settings import CACHE_SECONDS
 from tests.cluster.tables import Note, put, schema
-from tests.end_to_end.disks import BreakingDisk, fill, in_memory
+from tests.end_to_end.support.disks import BreakingDisk, fill, in_memory
 from tests.hexhub.packages import docs, package
 from tests.support.members import start
 from tests.support.node import RunningNode

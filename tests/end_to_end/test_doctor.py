@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home
 from tests.ports import free_ports
 from tests.support.node import Output, RunningNode, run
 

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import mix_project, tarball

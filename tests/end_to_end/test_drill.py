@@ -17,9 +17,9 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from hexhub.local import control_socket
-from tests.end_to_end.balancers import in_front_of
-from tests.end_to_end.minio import Minio
-from tests.end_to_end.traffic import MixDeveloper, package, sha256
+from tests.end_to_end.support.balancers import in_front_of
+from tests.end_to_end.support.minio import Minio
+from tests.end_to_end.support.traffic import MixDeveloper, package, sha256
 from tests.support import members
 from tests.support.members import SECRET, MemberNode
 from tests.support.node import ROOT, run

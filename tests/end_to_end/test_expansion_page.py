@@ -6,9 +6,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.backup_page import archive_blocks
-from tests.end_to_end.expansion_page import CHECK, EXPAND, JOIN, commands_of, inline_command
-from tests.end_to_end.production_install import (
+from tests.end_to_end.support.backup_page import archive_blocks
+from tests.end_to_end.support.expansion_page import CHECK, EXPAND, JOIN, commands_of, inline_command
+from tests.end_to_end.support.production_install import (
     CA,
     assert_serves,
     hub as hub,

@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from hexhub.snippets import CATALOG, Target, profile_name, render
-from tests.end_to_end.ci_claims import JOB
-from tests.end_to_end.mix import write_project
-from tests.end_to_end.setup_lab import fetched, replace_in, running_lab
+from tests.end_to_end.support.ci_claims import JOB
+from tests.end_to_end.support.mix import write_project
+from tests.end_to_end.support.setup_lab import fetched, replace_in, running_lab
 from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball

@@ -7,9 +7,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from tests.end_to_end import balancers
-from tests.end_to_end.minio import Minio
-from tests.end_to_end.restores import restore
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.minio import Minio
+from tests.end_to_end.support.restores import restore
 from tests.hexhub.sites.git_remotes import NEW, OLD, PROJECT, REFS, REMOTE, commit, manifest
 from tests.support import members
 from tests.support.git import git

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests import programs
-from tests.end_to_end.clean import Machine
+from tests.end_to_end.support.clean import Machine
 from tests.hexhub.http import certificates
 from tests.support.node import RunningNode
 from tests.support.own_network import own_network

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end import balancers
-from tests.end_to_end.clean import Machine, blocks
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.clean import Machine, blocks
 from tests.hexhub.sites.git_remotes import NEW, REFS, REMOTE, UPLOAD, commit, want
 from tests.programs import require
 from tests.support import members

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.registry import read_names, read_package
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.registry import read_names, read_package
 from tests.programs import require
 from tests.support.node import Response, RunningNode
 from tests.support.packages import mix_project, tarball

@@ -20,7 +20,7 @@ from hexhub.formats.repository.registry_values import (
     Retired,
     RetirementReason,
 )
-from tests.end_to_end.phoenix_backups import phoenix_backup
+from tests.end_to_end.support.phoenix_backups import phoenix_backup
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs, package
 from tests.support.node import ROOT, RunningNode, run

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support.mix import Mix, write_project
 
 pytestmark = [pytest.mark.subject("clients", "application"), pytest.mark.mix]
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.registry import read_names, read_package
+from tests.end_to_end.support.registry import read_names, read_package
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until

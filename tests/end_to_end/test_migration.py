@@ -9,9 +9,9 @@ import sys
 import pytest
 
 from hexhub.snippets import setup_script
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.operations_pages import DOCS
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.operations_pages import DOCS
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs
 from tests.support import setup_page

@@ -17,9 +17,9 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.between import UpstreamProxy, upstream_proxy
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, mix_project, rebar3_project, tarball
 from tests.support.polling import until

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository, require_rebar3
 from tests.support import members
 from tests.support.locks import mix_lock
 from tests.support.members import Members

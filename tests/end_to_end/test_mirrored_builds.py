@@ -11,9 +11,9 @@ import pytest
 from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.snippets import Target, render
 from tests import programs
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.origins import Origin
 from tests.support.packages import mix_project, tarball

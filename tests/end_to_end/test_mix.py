@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.registry import read_package
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.registry import read_package
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from tests.end_to_end import hex_clients
-from tests.end_to_end.ci_claims import JOB
-from tests.end_to_end.device_flow import shown_address
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.person import Person
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.ci_claims import JOB
+from tests.end_to_end.support.device_flow import shown_address
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.person import Person
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import mix_project, tarball

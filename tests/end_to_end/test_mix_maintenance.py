@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
 

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.device_flow import WAIT_S, Account, create_account, shown_address
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.person import Person
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.device_flow import WAIT_S, Account, create_account, shown_address
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.person import Person
 from tests.support.node import PASSWORD, Response, RunningNode
 from tests.support.packages import tarball
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.restores import bucket as bucket
+from tests.end_to_end.support.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.hexhub.storage.decay import decay
 from tests.support.members import start

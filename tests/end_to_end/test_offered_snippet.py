@@ -7,8 +7,8 @@ from html import unescape
 
 import pytest
 
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home, write_project
-from tests.end_to_end.person import Person
-from tests.end_to_end.rebar3_hex import Rebar3Hex
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home, write_project
+from tests.end_to_end.support.person import Person
+from tests.end_to_end.support.rebar3_hex import Rebar3Hex
 from tests.hexhub.domain.trusted_publishing.example_claims import GITLAB
 from tests.programs import require
 from tests.support.issuer import issuing_beside

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from tests.end_to_end.large_packages import publish_large_package, release_count
+from tests.end_to_end.support.large_packages import publish_large_package, release_count
 from tests.support.members import start
 from tests.support.packages import tarball
 from tests.support.polling import until

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.operations_pages import DOCS
-from tests.end_to_end.restores import bucket as bucket
+from tests.end_to_end.support.operations_pages import DOCS
+from tests.end_to_end.support.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.support.node import RunningNode
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.restores import bucket as bucket
+from tests.end_to_end.support.restores import bucket as bucket
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support.node import RunningNode

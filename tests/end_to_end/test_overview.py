@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from hexhub.sites.web.common.formatting import size
-from tests.end_to_end.person import Person
+from tests.end_to_end.support.person import Person
 from tests.hexhub.findings.overview import listed, usage_rows
 from tests.hexhub.packages import package
 from tests.support import hex_upstream

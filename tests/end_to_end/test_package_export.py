@@ -9,11 +9,11 @@ import pytest
 
 from bench.support import nginx
 from tests import programs
-from tests.end_to_end import hex_clients
-from tests.end_to_end.blocking_proxy import blocking_proxy
-from tests.end_to_end.clean import blocks
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.clean import blocks
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support.node import ROOT, RunningNode, request
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry

@@ -10,8 +10,8 @@ import re
 import pytest
 
 from tests.deploy.manual import blocks
-from tests.end_to_end.backup_page import archive_blocks
-from tests.end_to_end.production_install import (
+from tests.end_to_end.support.backup_page import archive_blocks
+from tests.end_to_end.support.production_install import (
     CA,
     NO_UPSTREAM,
     assert_serves,

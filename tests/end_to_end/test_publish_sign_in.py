@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.end_to_end.device_flow import create_account
+from tests.end_to_end.support.device_flow import create_account
 from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
 from tests.support import setup_page
 

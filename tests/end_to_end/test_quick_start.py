@@ -18,9 +18,9 @@ import click
 import pytest
 
 from tests.deploy.manual import blocks
-from tests.end_to_end.clean import Checkout, Machine
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import mix_home, require_mix
+from tests.end_to_end.support.clean import Checkout, Machine
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import mix_home, require_mix
 from tests.programs import require
 from tests.support.node import ROOT
 from tests.support.own_network import own_network

@@ -8,9 +8,9 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
-from tests.end_to_end.rebar3_hex import Rebar3Hex
-from tests.end_to_end.registry import read_package
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository, require_rebar3
+from tests.end_to_end.support.rebar3_hex import Rebar3Hex
+from tests.end_to_end.support.registry import read_package
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, rebar3_project, tarball
 

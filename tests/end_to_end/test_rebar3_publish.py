@@ -6,9 +6,9 @@ import hashlib
 
 import pytest
 
-from tests.end_to_end.rebar3_hex import ERLANG, Rebar3Hex, basic
-from tests.end_to_end.registry import read_names, read_package
-from tests.end_to_end.terms import Term
+from tests.end_to_end.support.rebar3_hex import ERLANG, Rebar3Hex, basic
+from tests.end_to_end.support.registry import read_names, read_package
+from tests.end_to_end.support.terms import Term
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, rebar3_project, tarball
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.end_to_end.setup_lab import fetched, packages, running_lab, selector
+from tests.end_to_end.support.setup_lab import fetched, packages, running_lab, selector
 from tests.support import matrix, setup_page
 from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import Registry

@@ -21,10 +21,10 @@ import yaml
 
 from hexhub.snippets import Target, render
 from tests.end_to_end.between import UpstreamProxy, upstream_proxy
-from tests.end_to_end.clean import Builds, Checkout, Machine, blocks
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import mix_home, require_mix
-from tests.end_to_end.rebar3 import Repository, require_rebar3
+from tests.end_to_end.support.clean import Builds, Checkout, Machine, blocks
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import mix_home, require_mix
+from tests.end_to_end.support.rebar3 import Repository, require_rebar3
 from tests.support.advisories import record
 from tests.support.node import ROOT, RunningNode, request
 from tests.support.origins import Origin

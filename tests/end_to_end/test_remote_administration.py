@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support import members

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.support import members
 from tests.support.node import ROOT, run
 from tests.support.polling import until

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.clock import utc_now
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.support import members
 from tests.support.node import ROOT, run
 

@@ -9,9 +9,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end import balancers
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.traffic import Traffic, sha256
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.traffic import Traffic, sha256
 from tests.ports import free_ports
 from tests.support import members
 from tests.support.members import MemberNode

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from hexhub.domain.catalog.resolver import Candidate, Resolver
-from tests.end_to_end.mix import Mix
+from tests.end_to_end.support.mix import Mix
 
 pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix]
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.backup.archive import read
-from tests.end_to_end.restores import bucket as bucket, offline, restore
+from tests.end_to_end.support.restores import bucket as bucket, offline, restore
 from tests.hexhub.packages import docs, package
 from tests.ports import free_ports
 from tests.support.members import SECRET, start

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.end_to_end.support.minio import BUCKET, PASSWORD, USER, Minio
 from tests.hexhub.packages import package
 from tests.support.node import RunningNode
 from tests.support.polling import until

@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from tests.end_to_end import hex_clients
-from tests.end_to_end.setup_lab import replace_in, selector
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.setup_lab import replace_in, selector
 from tests.end_to_end.used_laptop import (
     FETCH,
     HUB,

@@ -3,9 +3,9 @@
 import pytest
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home
-from tests.end_to_end.rebar3 import require_rebar3
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home
+from tests.end_to_end.support.rebar3 import require_rebar3
 from tests.support.setup_page import with_options
 
 pytestmark = [pytest.mark.subject("setup"), pytest.mark.mix]

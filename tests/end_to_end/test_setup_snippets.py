@@ -15,11 +15,11 @@ import pytest
 import yaml
 
 from hexhub.mail import text
-from tests.end_to_end.blocking_proxy import BlockingProxy
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home, write_project
-from tests.end_to_end.person import Person
-from tests.end_to_end.rebar3 import require_rebar3
+from tests.end_to_end.support.blocking_proxy import BlockingProxy
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home, write_project
+from tests.end_to_end.support.person import Person
+from tests.end_to_end.support.rebar3 import require_rebar3
 from tests.hexhub.domain.trusted_publishing.example_claims import GITHUB
 from tests.support import setup_page
 from tests.support.issuer import issuing_beside

@@ -9,9 +9,9 @@ import pytest
 
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
-from tests.end_to_end.signing_keys import rotate
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository, require_rebar3
+from tests.end_to_end.support.signing_keys import rotate
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until

@@ -8,9 +8,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end import balancers
-from tests.end_to_end.minio import Minio
-from tests.end_to_end.traffic import Traffic, package, sha256
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.minio import Minio
+from tests.end_to_end.support.traffic import Traffic, package, sha256
 from tests.support import members
 from tests.support.node import ROOT
 from tests.support.packages import rebar3_project, tarball

@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.ci_claims import JOB
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home, write_project
+from tests.end_to_end.support.ci_claims import JOB
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home, write_project
 from tests.programs import require
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball

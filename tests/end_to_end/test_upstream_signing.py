@@ -9,9 +9,9 @@ from itertools import count, product
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
-from tests.end_to_end import balancers
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support import members
 from tests.support.chained_upstream import HEADER, KEY_LISTS, Phase, serving_on_thread
 from tests.support.hex_upstream import LISTS

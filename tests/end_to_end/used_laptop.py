@@ -9,13 +9,13 @@ from functools import cached_property
 from pathlib import Path
 
 from hexhub.http import negotiation
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import write_project
-from tests.end_to_end.person import Person
-from tests.end_to_end.recording_network import Network, forward_to
-from tests.end_to_end.setup_lab import fetched, packages
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import write_project
+from tests.end_to_end.support.person import Person
+from tests.end_to_end.support.recording_network import Network, forward_to
+from tests.end_to_end.support.setup_lab import fetched, packages
 from tests.support import setup_page
 from tests.support.node import COMMAND_S, PASSWORD, RunningNode
 from tests.support.packages import rebar3_project, tarball

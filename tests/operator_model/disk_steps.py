@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.end_to_end.disks import fill_completely
+from tests.end_to_end.support.disks import fill_completely
 from tests.hexhub.storage.decay import decay
 from tests.operator_model.backup_history import KEEP
 from tests.operator_model.data_steps import all_running, back_up

@@ -4,7 +4,7 @@ import gzip
 import re
 from contextlib import contextmanager
 
-from tests.end_to_end import balancers
+from tests.end_to_end.support import balancers
 from tests.operator_model.ledger import ORGANIZATION
 from tests.support.node import RunningNode
 from tests.support.polling import until

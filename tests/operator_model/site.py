@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.end_to_end.disks import in_memory
-from tests.end_to_end.minio import Minio
+from tests.end_to_end.support.disks import in_memory
+from tests.end_to_end.support.minio import Minio
 from tests.operator_model import front
 from tests.operator_model.backup_history import KEEP, BackupHistories
 from tests.operator_model.ledger import (

@@ -11,8 +11,8 @@ import pytest
 from hexhub.formats.crypto import signing_key
 from scripts import temporary_clients, temporary_hub, upstream_checks
 from tests import programs
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.clean import Builds, Machine
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.clean import Builds, Machine
 from tests.support.node import ROOT
 from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import KEY, PEM, Registry

@@ -15,8 +15,8 @@ from hexhub.local.nodes import nodes
 from scripts import demo
 from scripts.sample_packages import EXAMPLES, pack
 from scripts.temporary_hub import StepFailed
-from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home, require_mix
+from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.mix import mix_home, require_mix
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
 

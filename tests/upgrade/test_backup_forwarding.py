@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.end_to_end.person import Person
+from tests.end_to_end.support.person import Person
 from tests.support import members
 from tests.support.node import PASSWORD, ROOT
 from tests.support.polling import until

@@ -11,7 +11,7 @@ from hexhub.cli import hexhub
 from hexhub.cli.server import upgrade_preview
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.mirror.operations import blocked_preview
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.packages import package
 from tests.support import members

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
 from tests.support.node import ROOT, RunningNode

@@ -24,9 +24,9 @@ from hexhub.backup.incremental.download import IncrementalBackup
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from hexhub.node.wiring import components
-from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
-from tests.end_to_end.stalling_proxy import StallingProxy
-from tests.end_to_end.traffic import sha256
+from tests.end_to_end.support.minio import BUCKET, PASSWORD, USER, Minio
+from tests.end_to_end.support.stalling_proxy import StallingProxy
+from tests.end_to_end.support.traffic import sha256
 from tests.hexhub.packages import package
 from tests.support import members, node as nodes
 from tests.support.members import MemberNode

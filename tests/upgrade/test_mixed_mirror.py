@@ -13,7 +13,7 @@ import pytest
 from bench.support import mock_upstream
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.ports import free_ports
 from tests.support.members import MemberNode, start
 from tests.support.polling import until

@@ -1,6 +1,6 @@
 """Batched operations while one member still runs an earlier release."""
 
-from tests.end_to_end.large_packages import publish_large_package, release_count
+from tests.end_to_end.support.large_packages import publish_large_package, release_count
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases

@@ -4,8 +4,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.minio import Minio
-from tests.end_to_end.traffic import package
+from tests.end_to_end.support.minio import Minio
+from tests.end_to_end.support.traffic import package
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases

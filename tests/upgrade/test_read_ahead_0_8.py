@@ -7,7 +7,7 @@ from http.server import ThreadingHTTPServer
 
 import pytest
 
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.support.hex_upstream import HexUpstream
 from tests.support.members import start
 from tests.support.polling import until

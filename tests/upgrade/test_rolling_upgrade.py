@@ -6,8 +6,8 @@ from datetime import timedelta
 from hexhub import __version__
 from hexhub.clock import utc_now
 from hexhub.schema import schema
-from tests.end_to_end import balancers
-from tests.end_to_end.traffic import Traffic, sha256
+from tests.end_to_end.support import balancers
+from tests.end_to_end.support.traffic import Traffic, sha256
 from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.upgrade import releases

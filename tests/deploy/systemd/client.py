@@ -7,7 +7,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-from tests.end_to_end.production_install import CA
+from tests.end_to_end.support.production_install import CA
 from tests.hexhub.packages import package
 from tests.support.debian_machine import HOST
 from tests.support.polling import until

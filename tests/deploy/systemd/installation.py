@@ -3,8 +3,8 @@
 import pytest
 
 from tests.deploy.systemd import machines as virtual
-from tests.end_to_end.expansion_page import private
-from tests.end_to_end.production_install import NO_UPSTREAM, installation
+from tests.end_to_end.support.expansion_page import private
+from tests.end_to_end.support.production_install import NO_UPSTREAM, installation
 
 PRODUCTION = NO_UPSTREAM + private("".join(installation()))
 

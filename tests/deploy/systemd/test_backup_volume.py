@@ -4,7 +4,7 @@ import pytest
 
 from tests.deploy.manual import blocks
 from tests.deploy.systemd.installation import PRODUCTION, image as image, machines as machines
-from tests.end_to_end.production_install import shared as shared
+from tests.end_to_end.support.production_install import shared as shared
 from tests.support.polling import until
 
 pytestmark = pytest.mark.long

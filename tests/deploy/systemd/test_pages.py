@@ -11,9 +11,9 @@ import pytest
 from tests.deploy.manual import blocks
 from tests.deploy.systemd.client import Client
 from tests.deploy.systemd.installation import PRODUCTION, image as image, machines as machines
-from tests.end_to_end.backup_page import archive_blocks
-from tests.end_to_end.expansion_page import CHECK, EXPAND, JOIN, inline_command, private
-from tests.end_to_end.production_install import (
+from tests.end_to_end.support.backup_page import archive_blocks
+from tests.end_to_end.support.expansion_page import CHECK, EXPAND, JOIN, inline_command, private
+from tests.end_to_end.support.production_install import (
     collect_packages,
     installation,
     section,

@@ -7,9 +7,9 @@ from random import Random
 
 from playwright.sync_api import expect
 
-from tests.end_to_end import hex_clients
 from tests.end_to_end.journey.projects import require_ex_doc, write
-from tests.end_to_end.mix import Mix
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mix import Mix
 from tests.support import run_directory
 from tests.support.packages import tarball
 

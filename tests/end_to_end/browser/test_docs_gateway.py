@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from tests.end_to_end import balancers
 from tests.end_to_end.browser import real_docs
 from tests.end_to_end.browser.conftest import PATIENCE_MS, sign_in
 from tests.end_to_end.browser.content import Filled
+from tests.end_to_end.support import balancers
 from tests.ports import free_port
 from tests.support.node import ROOT, RunningNode
 

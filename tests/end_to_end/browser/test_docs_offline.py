@@ -5,7 +5,7 @@ from playwright.sync_api import expect
 
 from tests.end_to_end.browser import real_docs
 from tests.end_to_end.browser.content import Filled
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.support.elixir_docs import add_elixir
 from tests.support.locks import mix_lock
 from tests.support.node import RunningNode

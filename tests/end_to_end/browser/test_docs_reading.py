@@ -8,12 +8,12 @@ from typing import NamedTuple
 import pytest
 from playwright.sync_api import expect
 
-from tests.end_to_end import balancers
 from tests.end_to_end.browser import real_docs
 from tests.end_to_end.browser.conftest import PATIENCE_MS, sign_in
 from tests.end_to_end.browser.content import Filled
 from tests.end_to_end.browser.real_docs import expect_page, open_from_sidebar, select_version
 from tests.end_to_end.journey.projects import write
+from tests.end_to_end.support import balancers
 from tests.support.polling import until
 
 PUBLIC, PRIVATE = "/docs/lantern/", "/repos/acme/docs/ledger/"

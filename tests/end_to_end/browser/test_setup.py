@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page
 
-from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.browser.content import Filled
-from tests.end_to_end.mix import Mix, mix_home
-from tests.end_to_end.rebar3 import require_rebar3
+from tests.end_to_end.support.blocking_proxy import default_proxy
+from tests.end_to_end.support.mix import Mix, mix_home
+from tests.end_to_end.support.rebar3 import require_rebar3
 from tests.programs import FRUGAL_ERLANG
 from tests.support.node import run
 from tests.support.packages import mix_project, rebar3_project, tarball

@@ -3,11 +3,11 @@
 import shlex
 from contextlib import ExitStack, contextmanager
 
-from tests.end_to_end import balancers, hex_clients, rebar3
-from tests.end_to_end.blocking_proxy import blocking_proxy
-from tests.end_to_end.clean import Builds, Machine
 from tests.end_to_end.journey.link import Link, serving
-from tests.end_to_end.mirror_settings import mirroring
+from tests.end_to_end.support import balancers, hex_clients, rebar3
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.clean import Builds, Machine
+from tests.end_to_end.support.mirror_settings import mirroring
 from tests.ports import free_ports
 from tests.programs import require
 from tests.support import members

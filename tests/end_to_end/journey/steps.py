@@ -13,7 +13,7 @@ import yaml
 from playwright.sync_api import expect
 
 from tests.end_to_end.journey import projects
-from tests.end_to_end.setup_lab import replace_in
+from tests.end_to_end.support.setup_lab import replace_in
 from tests.support import setup_page
 from tests.support.node import COMMAND_S, PASSWORD
 from tests.support.polling import until

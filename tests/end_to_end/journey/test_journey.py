@@ -6,7 +6,7 @@ import pytest
 
 from tests.end_to_end.journey import projects, steps, umbrella, unexpected_warnings, week
 from tests.end_to_end.journey.deployment import NEWEST_PROXIES, SYSTEM_PROXIES
-from tests.end_to_end.setup_lab import replace_in
+from tests.end_to_end.support.setup_lab import replace_in
 from tests.support import matrix
 
 pytestmark = pytest.mark.timeout(900)

@@ -13,7 +13,7 @@ import pytest_asyncio
 from hexhub.cli.imports import source_client
 from hexhub.schema import Owner, Package, Release
 from hexhub.storage import backends
-from tests.end_to_end.phoenix_backups import phoenix_backup
+from tests.end_to_end.support.phoenix_backups import phoenix_backup
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import Requirement, crafted, docs, metadata, package

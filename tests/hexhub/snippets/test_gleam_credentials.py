@@ -5,7 +5,7 @@ import re
 import pytest
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.clean import Machine
+from tests.end_to_end.support.clean import Machine
 from tests.programs import require
 
 pytestmark = pytest.mark.release

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from hexhub.snippets import setup_script
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.clean import Machine
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.clean import Machine
 from tests.support.setup_page import released_selector
 from tests.upgrade import releases
 

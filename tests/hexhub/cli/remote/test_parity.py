@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 from structlog.testing import capture_logs
 
-from tests.end_to_end.phoenix_backups import phoenix_backup
+from tests.end_to_end.support.phoenix_backups import phoenix_backup
 from tests.hexhub import grants
 from tests.hexhub.cli import commands
 from tests.hexhub.packages import package

@@ -6,7 +6,7 @@ import hashlib
 import pytest
 
 from hexhub.formats.dependencies import build_downloads
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.hexhub.mirror.sources.nif_packages import LINUX, RELEASES, nif_package
 from tests.hexhub.mirror.sources.world import with_source
 from tests.support.locks import mix_lock

@@ -10,8 +10,8 @@ import pytest
 from hexhub.cli.mirroring import bundle
 from hexhub.formats.dependencies import build_downloads
 from hexhub.storage.spool import one_chunk
-from tests.end_to_end import hex_clients
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.mix import Mix, write_project
 from tests.hexhub.mirror.sources.nif_packages import LINUX, nif_package
 from tests.hexhub.vendors import with_vendor
 from tests.support.locks import mix_lock

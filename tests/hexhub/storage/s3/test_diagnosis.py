@@ -17,7 +17,7 @@ from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.node.wiring.components import backup_bucket_of, bucket_of
 from hexhub.storage.s3 import diagnosis, retries
 from hexhub.storage.s3.storage import S3Storage
-from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.end_to_end.support.minio import BUCKET, PASSWORD, USER, Minio
 from tests.hexhub.storage.buckets import probe
 from tests.ports import free_port
 from tests.support.clock import ManualClock

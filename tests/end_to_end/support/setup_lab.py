@@ -3,12 +3,12 @@
 from contextlib import ExitStack, contextmanager
 
 from hexhub.formats.crypto import signing_key
-from tests.end_to_end import hex_clients, rebar3
-from tests.end_to_end.blocking_proxy import blocking_proxy
-from tests.end_to_end.clean import Builds, Machine
-from tests.end_to_end.mirror_settings import mirroring
-from tests.end_to_end.mix import write_project
-from tests.end_to_end.person import Person
+from tests.end_to_end.support import hex_clients, rebar3
+from tests.end_to_end.support.blocking_proxy import blocking_proxy
+from tests.end_to_end.support.clean import Builds, Machine
+from tests.end_to_end.support.mirror_settings import mirroring
+from tests.end_to_end.support.mix import write_project
+from tests.end_to_end.support.person import Person
 from tests.support import setup_page
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball

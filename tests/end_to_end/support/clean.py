@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.hashes import SHA512
 
 from hexhub.formats.crypto import signing_key
-from tests.end_to_end.blocking_proxy import default_proxy
-from tests.end_to_end.mix import mix_home
+from tests.end_to_end.support.blocking_proxy import default_proxy
+from tests.end_to_end.support.mix import mix_home
 from tests.programs import FRUGAL_ERLANG
 from tests.support.node import ROOT, Output, run
 from tests.support.own_network import with_hosts

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from tests.end_to_end.clean import blocks
+from tests.end_to_end.support.clean import blocks
 from tests.hexhub.packages import package
 from tests.programs import require
 from tests.support.debian_machine import debian_machine, require_namespaces

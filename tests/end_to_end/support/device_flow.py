@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pyotp
 
-from tests.end_to_end.person import Person
+from tests.end_to_end.support.person import Person
 from tests.support.node import PASSWORD, RunningNode
 
 WAIT_S = 120.0

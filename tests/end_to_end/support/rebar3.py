@@ -7,7 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.end_to_end.blocking_proxy import default_proxy
+from tests.end_to_end.support.blocking_proxy import default_proxy
 from tests.programs import FRUGAL_ERLANG, not_installed, require
 from tests.support.node import Output, run
 from tests.support.processes import Started

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import quote
 
-from tests.end_to_end.terms import Term, decode, encode
+from tests.end_to_end.support.terms import Term, decode, encode
 from tests.support.node import PASSWORD, Response
 
 ERLANG = "application/vnd.hex+erlang"

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests import programs
-from tests.end_to_end.blocking_proxy import default_proxy
+from tests.end_to_end.support.blocking_proxy import default_proxy
 from tests.support.node import Output, run
 from tests.support.processes import Started
 

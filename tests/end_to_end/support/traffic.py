@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ParamSpec
 
-from tests.end_to_end.balancers import Balancer
-from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
-from tests.end_to_end.rebar3_hex import Rebar3Hex
+from tests.end_to_end.support.balancers import Balancer
+from tests.end_to_end.support.mix import Mix, write_project
+from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.support.rebar3_hex import Rebar3Hex
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 

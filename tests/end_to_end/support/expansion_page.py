@@ -4,7 +4,7 @@ import re
 import textwrap
 
 from tests.deploy.manual import blocks
-from tests.end_to_end.production_install import read_page
+from tests.end_to_end.support.production_install import read_page
 
 
 def private(commands):

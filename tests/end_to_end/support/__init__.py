@@ -1,0 +1,1 @@
+"""The clients, proxies, servers and machines that tests of several subjects share."""
