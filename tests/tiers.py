@@ -35,7 +35,7 @@ SMOKE_FILES = (
     "tests/end_to_end/test_backup.py",
     "tests/end_to_end/test_cluster.py",
     "tests/end_to_end/test_mirror.py",
-    "tests/end_to_end/test_mix.py",
+    "tests/end_to_end/clients/test_mix.py",
 )
 """The only files in those directories that the default tier imports."""
 RELEASE_FIXTURES = frozenset({"s3_server", "members"})

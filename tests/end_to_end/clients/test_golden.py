@@ -17,7 +17,7 @@ from tests.support.packages import mix_project, tarball
 
 pytestmark = pytest.mark.subject("clients")
 
-GOLDEN = Path(__file__).resolve().parents[1] / "golden"
+GOLDEN = Path(__file__).resolve().parents[2] / "golden"
 GOOD: list[dict[str, Any]] = json.loads((GOLDEN / "good.json").read_text("utf-8"))
 BAD: list[dict[str, Any]] = json.loads((GOLDEN / "bad.json").read_text("utf-8"))
 

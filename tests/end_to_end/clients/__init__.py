@@ -1,0 +1,1 @@
+"""mix, rebar3 and Gleam publish, fetch and sign in."""
