@@ -4,7 +4,7 @@
 Tests enumerate `CATALOG` and pass every entry to the tool that consumes it.
 
 Each client command names the hub explicitly, because clients default to hex.pm and would send the
-API key there. `tests/end_to_end/test_complete_setup.py` runs the blocks that `/setup` serves.
+API key there. `tests/end_to_end/client_setup/test_complete_setup.py` runs the blocks that `/setup` serves.
 """
 
 from __future__ import annotations

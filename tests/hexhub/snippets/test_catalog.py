@@ -1,4 +1,4 @@
-"""Every snippet is valid for its consumer. tests/end_to_end/test_setup_snippets.py executes them."""
+"""Every snippet is valid for its consumer. tests/end_to_end/client_setup/test_setup_snippets.py executes them."""
 
 from __future__ import annotations
 

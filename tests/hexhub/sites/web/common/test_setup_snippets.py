@@ -1,4 +1,4 @@
-"""Snippets in pages and email. tests/end_to_end/test_setup_snippets.py runs them."""
+"""Snippets in pages and email. tests/end_to_end/client_setup/test_setup_snippets.py runs them."""
 
 from __future__ import annotations
 

@@ -5,9 +5,17 @@ docs/reference/clients.md lists the situations in which a selector does not appl
 
 import pytest
 
+from tests.end_to_end.client_setup.used_laptop import (
+    HEXPM,
+    HUB,
+    PERSONAL,
+    SAVED,
+    STRAY,
+    Laptop,
+    running_world,
+)
 from tests.end_to_end.support import hex_clients
 from tests.end_to_end.support.setup_lab import fetched, replace_in
-from tests.end_to_end.used_laptop import HEXPM, HUB, PERSONAL, SAVED, STRAY, Laptop, running_world
 from tests.support.packages import mix_project, tarball
 
 pytestmark = pytest.mark.subject("setup")

@@ -7,9 +7,7 @@ import re
 
 import pytest
 
-from tests.end_to_end.support import hex_clients
-from tests.end_to_end.support.setup_lab import replace_in, selector
-from tests.end_to_end.used_laptop import (
+from tests.end_to_end.client_setup.used_laptop import (
     FETCH,
     HUB,
     PERSONAL,
@@ -18,6 +16,8 @@ from tests.end_to_end.used_laptop import (
     Laptop,
     running_world,
 )
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.setup_lab import replace_in, selector
 from tests.support import setup_page
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
+from tests.end_to_end.client_setup.used_laptop import HUB, SAVED, Laptop, running_world
 from tests.end_to_end.support.device_flow import create_account
-from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
 from tests.support import setup_page
 
 pytestmark = pytest.mark.subject("setup")

@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.end_to_end.client_setup.used_laptop import HUB, PERSONAL, Laptop, running_world
 from tests.end_to_end.support.setup_lab import fetched
-from tests.end_to_end.used_laptop import HUB, PERSONAL, Laptop, running_world
 from tests.support import setup_page
 from tests.support.source_registry import PEM
 

@@ -7,9 +7,9 @@ import threading
 import pytest
 
 from hexhub.snippets import setup_script
+from tests.end_to_end.client_setup.used_laptop import HUB, SAVED, SECOND, Laptop, running_world
 from tests.end_to_end.support import hex_clients
 from tests.end_to_end.support.setup_lab import replace_in
-from tests.end_to_end.used_laptop import HUB, SAVED, SECOND, Laptop, running_world
 from tests.hexhub.http import certificates
 from tests.support import setup_page
 

@@ -1,0 +1,1 @@
+"""The setup command, the snippets and the guides configure laptops and CI jobs."""
