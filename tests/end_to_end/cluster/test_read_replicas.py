@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.distant_replica import DistantReplica
-from tests.end_to_end.replica_cluster import Cluster, exchange, package
+from tests.end_to_end.cluster.distant_replica import DistantReplica
+from tests.end_to_end.cluster.replica_cluster import Cluster, exchange, package
 from tests.end_to_end.support.minio import Minio
 from tests.end_to_end.support.mix import Mix, write_project
 from tests.support.polling import until

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.replica_cluster import Cluster
+from tests.end_to_end.cluster.replica_cluster import Cluster
 from tests.support.members import MemberNode
 from tests.support.polling import until
 

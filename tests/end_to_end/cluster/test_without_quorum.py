@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.end_to_end import long_deadline
+from tests.end_to_end.cluster import long_deadline
 from tests.end_to_end.support.person import Person
 from tests.hexhub.packages import package
 from tests.support.members import PATIENT, MemberNode, Members, start

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.end_to_end.replica_cluster import Cluster, exchange, package
+from tests.end_to_end.cluster.replica_cluster import Cluster, exchange, package
 from tests.hexhub.packages import docs
 from tests.support.polling import until
 

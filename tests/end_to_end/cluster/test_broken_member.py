@@ -18,7 +18,7 @@ import pytest
 
 from hexhub.clock import utc_now
 from hexhub.local import control_socket
-from tests.end_to_end.breakable import FORBIDDEN, FULL_DISK, BreakableNode, Link, event_loop
+from tests.end_to_end.cluster.breakable import FORBIDDEN, FULL_DISK, BreakableNode, Link, event_loop
 from tests.end_to_end.support import balancers
 from tests.end_to_end.support.minio import BUCKET, Minio
 from tests.end_to_end.support.person import Person

@@ -1,0 +1,1 @@
+"""Membership, failover and replication between real nodes."""
