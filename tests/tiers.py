@@ -34,7 +34,7 @@ RELEASE_DIRECTORIES = (
 SMOKE_FILES = (
     "tests/end_to_end/test_backup.py",
     "tests/end_to_end/cluster/test_cluster.py",
-    "tests/end_to_end/test_mirror.py",
+    "tests/end_to_end/mirror/test_mirror.py",
     "tests/end_to_end/clients/test_mix.py",
 )
 """The only files in those directories that the default tier imports."""

@@ -20,7 +20,7 @@ import pytest
 import yaml
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.between import UpstreamProxy, upstream_proxy
+from tests.end_to_end.mirror.between import UpstreamProxy, upstream_proxy
 from tests.end_to_end.support.clean import Builds, Checkout, Machine, blocks
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import mix_home, require_mix

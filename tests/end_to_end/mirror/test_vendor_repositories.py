@@ -6,10 +6,10 @@ import pytest
 
 from hexhub.formats.crypto import signing_key
 from hexhub.snippets import Target, render
+from tests.end_to_end.mirror.vendor_setup import package, prepare
 from tests.end_to_end.support import balancers, hex_clients
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import Mix, write_project
-from tests.end_to_end.vendor_setup import package, prepare
 from tests.ports import free_port
 from tests.support import members
 from tests.support.node import RunningNode

@@ -8,11 +8,11 @@ import pytest
 
 from hexhub.formats.crypto import signing_key
 from hexhub.snippets import Target, Vendor, render
+from tests.end_to_end.mirror.vendor_setup import prepare
 from tests.end_to_end.support import hex_clients, rebar3
 from tests.end_to_end.support.clean import Machine
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import write_project
-from tests.end_to_end.vendor_setup import prepare
 from tests.support.node import RunningNode, run
 from tests.support.packages import Requirement, rebar3_project, tarball
 from tests.support.polling import until

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.between import UpstreamProxy, upstream_proxy
+from tests.end_to_end.mirror.between import UpstreamProxy, upstream_proxy
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import Mix
 from tests.end_to_end.support.rebar3 import Rebar3Project, Repository

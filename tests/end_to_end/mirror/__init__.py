@@ -1,0 +1,1 @@
+"""Real clients install through the mirror, its rules and its other upstreams."""
