@@ -69,7 +69,7 @@ def test_problems_are_reported_with_their_fixes(tmp_path: Path) -> None:
 
     output = run(
         [sys.executable, "-m", "hexhub", "doctor"],
-        cwd=Path(__file__).parents[2],
+        cwd=Path(__file__).parents[3],
         environment=environment,
     )
     assert output.code == 1

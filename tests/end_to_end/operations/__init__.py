@@ -1,0 +1,1 @@
+"""Installing, configuring, monitoring and administering real nodes."""
