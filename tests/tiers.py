@@ -32,7 +32,7 @@ RELEASE_DIRECTORIES = (
 )
 """These tests start nodes, clients, workers or scripts. They run first, as they are slow."""
 SMOKE_FILES = (
-    "tests/end_to_end/test_backup.py",
+    "tests/end_to_end/storage/test_backup.py",
     "tests/end_to_end/cluster/test_cluster.py",
     "tests/end_to_end/mirror/test_mirror.py",
     "tests/end_to_end/clients/test_mix.py",

@@ -92,7 +92,7 @@ def test_a_routine_run_has_the_previous_and_the_oldest_release_unless_a_test_is_
 @pytest.mark.release
 def test_a_subject_selects_by_directory_and_by_marker():
     mirror = {"tests/end_to_end/mirror/test_mirror.py", "tests/hexhub/mirror/test_confusion.py"}
-    tests = collect("--subject=mirror", *mirror, "tests/end_to_end/test_backup.py")
+    tests = collect("--subject=mirror", *mirror, "tests/end_to_end/storage/test_backup.py")
     assert {test.partition("::")[0] for test in tests} == mirror
 
 

@@ -1,0 +1,1 @@
+"""Disks, buckets, backups and restores of real nodes."""
