@@ -1,6 +1,6 @@
 """The behavior of each operator route, which the CLI needs without importing the server.
 
-`python -m tests.route_index` generates the index from the routes' declarations.
+`python -m scripts.route_index` generates the index from the routes' declarations.
 """
 
 from __future__ import annotations

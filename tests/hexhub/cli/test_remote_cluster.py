@@ -31,7 +31,7 @@ from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
 from hexhub.tasks import jobs as job_runner
-from tests import route_index
+from scripts import route_index
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
@@ -116,7 +116,9 @@ def drop_responses(monkeypatch, member, *suffixes):
 
 
 async def test_the_index_of_routes_matches_their_declarations():
-    assert route_index.INDEX.read_text() == route_index.render(), "run python -m tests.route_index"
+    assert route_index.INDEX.read_text() == route_index.render(), (
+        "run python -m scripts.route_index"
+    )
 
 
 async def test_every_job_that_changes_the_hub_can_be_reattached():

@@ -1,4 +1,4 @@
-"""Generates the CLI's index of operator routes: `python -m tests.route_index`."""
+"""Generates the CLI's index of operator routes: `python -m scripts.route_index`."""
 
 import json
 from dataclasses import fields
@@ -9,7 +9,7 @@ from hexhub.sites import operator
 from hexhub.sites.operator.framework.specs import spec_of
 
 
-def render():
+def render() -> str:
     lines = []
     for route in sorted(operator.routes(), key=lambda each: (each.pattern, each.method)):
         spec = spec_of(route.handler)
