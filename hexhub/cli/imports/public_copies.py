@@ -12,7 +12,7 @@ from hexhub.schema import PUBLIC
 
 
 class PublicCopies:
-    """Their dependents must use the public package, because mix accepts a name only once."""
+    """Points dependencies on a copy at the public package, because mix accepts a name only once."""
 
     def __init__(self, source: Source, target: Target, names: list[str]) -> None:
         self._source = source
@@ -26,7 +26,7 @@ class PublicCopies:
         if name in self._unchecked:
             if (upstream := (await self._target.read(name)).upstream_checksums) is not None:
                 self._refused.add(name)
-                with suppress(Malformed):  # the import of that package reports it
+                with suppress(Malformed):  # the import of that package reports the error
                     own = {each.outer for each in await self._source.releases(name) if each.outer}
                     if own and own <= upstream:
                         self._copies.add(name)

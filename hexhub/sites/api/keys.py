@@ -84,7 +84,8 @@ async def create(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor, secret)
     await key_warnings.warn_of_missing_dependencies(hub, key)
-    # Hex would print a header, and scripts read its output. The body has a renamed key's name.
+    # Warnings go in the body: Hex prints a message header, and scripts read the key from its output.
+    # The notice of a renamed key is omitted, because the body already has the new name.
     notices = await request_notices.take(call)
     request_notices.add_to_body(value, [each for each in notices if each.level == "warning"])
     location = str(value["url"]).removeprefix(hub.url)

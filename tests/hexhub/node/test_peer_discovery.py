@@ -25,7 +25,7 @@ def _config(checkout: Path, **settings: str) -> Config:
 
 
 @pytest.fixture
-def announced(tmp_path: Path) -> Iterator[None]:
+def announced_node(tmp_path: Path) -> Iterator[None]:
     """A node `b` that runs from this checkout with the cluster port 5501."""
     seen = nodes.announce(
         tmp_path / "data",
@@ -36,13 +36,13 @@ def announced(tmp_path: Path) -> Iterator[None]:
     seen.withdraw()
 
 
-@pytest.mark.usefixtures("announced")
+@pytest.mark.usefixtures("announced_node")
 async def test_an_explicit_peer_port_is_used(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.resolve("b@127.0.0.1:7") == Peer("b", "127.0.0.1", 7)
 
 
-@pytest.mark.usefixtures("announced")
+@pytest.mark.usefixtures("announced_node")
 async def test_a_local_peer_port_is_read_from_its_node_file(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.resolve("b@localhost") == Peer("b", "localhost", 5501)
@@ -72,7 +72,7 @@ async def test_an_invalid_peer_address_is_rejected(tmp_path: Path, target: str) 
             await ways.resolve(target)
 
 
-@pytest.mark.usefixtures("announced")
+@pytest.mark.usefixtures("announced_node")
 async def test_a_listed_peer_without_a_port_uses_its_node_file_or_the_local_port(
     tmp_path: Path,
 ) -> None:
@@ -85,7 +85,7 @@ async def test_a_listed_peer_without_a_port_uses_its_node_file_or_the_local_port
         ]
 
 
-@pytest.mark.usefixtures("announced")
+@pytest.mark.usefixtures("announced_node")
 async def test_local_peers_are_discovered_from_node_files_by_default(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.discovery.peers() == [Peer("b", "127.0.0.1", 5501)]
@@ -145,19 +145,19 @@ def test_an_incomplete_address_in_cluster_nodes_is_rejected(tmp_path: Path, text
 
 
 @pytest.fixture
-def taken() -> Iterator[int]:
+def taken_port() -> Iterator[int]:
     """The port of another program, whose neighbour is free."""
     (port,) = free_ports(1)
     with socket.create_server(("127.0.0.1", port)):
         yield port
 
 
-def test_a_single_node_skips_an_occupied_cluster_port(tmp_path: Path, taken: int) -> None:
-    config = _config(tmp_path, PORT=str(taken - 1000))
-    assert config.cluster_port == taken
-    assert with_free_cluster_port(config).cluster_port > taken
-    for overrides in ({"CLUSTER_PORT": str(taken)}, {"CLUSTERING_ENABLED": "true"}):
-        config = _config(tmp_path, PORT=str(taken - 1000), **overrides)
+def test_a_single_node_skips_an_occupied_cluster_port(tmp_path: Path, taken_port: int) -> None:
+    config = _config(tmp_path, PORT=str(taken_port - 1000))
+    assert config.cluster_port == taken_port
+    assert with_free_cluster_port(config).cluster_port > taken_port
+    for overrides in ({"CLUSTER_PORT": str(taken_port)}, {"CLUSTERING_ENABLED": "true"}):
+        config = _config(tmp_path, PORT=str(taken_port - 1000), **overrides)
         assert with_free_cluster_port(config) is config
 
 
@@ -168,10 +168,10 @@ def test_a_free_cluster_port_is_unchanged(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("moved", [0, 5])
 def test_a_member_retains_its_recorded_cluster_port(
-    tmp_path: Path, taken: int, monkeypatch: pytest.MonkeyPatch, moved: int
+    tmp_path: Path, taken_port: int, monkeypatch: pytest.MonkeyPatch, moved: int
 ) -> None:
-    config = _config(tmp_path, PORT=str(taken - 1000), NODE_NAME="a")
-    known = {"a": ("127.0.0.1", taken + moved), "b": ("127.0.0.1", 5)}
+    config = _config(tmp_path, PORT=str(taken_port - 1000), NODE_NAME="a")
+    known = {"a": ("127.0.0.1", taken_port + moved), "b": ("127.0.0.1", 5)}
     monkeypatch.setattr(peer_discovery, "members_on_disk", lambda directory: ("a", "b"))
     monkeypatch.setattr(peer_discovery, "addresses_on_disk", lambda directory: known)
-    assert with_free_cluster_port(config).cluster_port == taken + moved
+    assert with_free_cluster_port(config).cluster_port == taken_port + moved

@@ -37,7 +37,7 @@ NEW_SECRET = "n" * 64
 
 
 @pytest.fixture
-async def filled(tmp_path: Path) -> AsyncIterator[TestHub]:
+async def filled_hub(tmp_path: Path) -> AsyncIterator[TestHub]:
     async with hubs.running(tmp_path / "old") as hub:
         mara = await hub.user("mara")
         for version in ("1.0.0", "1.1.0"):
@@ -47,16 +47,16 @@ async def filled(tmp_path: Path) -> AsyncIterator[TestHub]:
 
 @pytest.mark.extended
 async def test_a_restore_preserves_the_signing_key_users_and_packages(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
-    mara = await filled.user("nils", password="correct horse battery")
+    mara = await filled_hub.user("nils", password="correct horse battery")
     paths = ("/names", "/packages/decimal", "/tarballs/decimal-1.1.0.tar", "/public_key")
-    before = {path: (await filled.nobody.get(path)).body for path in paths}
-    path = await backup(filled, tmp_path / "b.tar.gz")
+    before = {path: (await filled_hub.nobody.get(path)).body for path in paths}
+    path = await backup(filled_hub, tmp_path / "b.tar.gz")
     assert read.verify(path).objects == 2
     root = await restore_backup(path, tmp_path / "new", root=NEW_SECRET.encode())
     async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
-        assert hub.hub.keys.fingerprint == filled.hub.keys.fingerprint
+        assert hub.hub.keys.fingerprint == filled_hub.hub.keys.fingerprint
         assert {path: (await hub.nobody.get(path)).body for path in paths} == before
         assert mara.authorization is not None
         same = hubs.Person(hub, "nils", mara.authorization)
@@ -66,10 +66,10 @@ async def test_a_restore_preserves_the_signing_key_users_and_packages(
 
 @pytest.mark.extended
 async def test_a_concurrent_publish_leaves_the_backup_consistent(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
-    mara = await filled.user("olga")
-    pieces = write.stream(filled.hub.backup_source(), passphrase=PASSPHRASE)
+    mara = await filled_hub.user("olga")
+    pieces = write.stream(filled_hub.hub.backup_source(), passphrase=PASSPHRASE)
     first = await anext(pieces)
     assert (await mara.publish(package("later", "1.0.0"))).status == 201
 
@@ -85,77 +85,79 @@ async def test_a_concurrent_publish_leaves_the_backup_consistent(
         assert (await hub.nobody.get("/api/packages/decimal")).status == 200
 
 
-async def test_a_tables_only_backup_contains_no_objects(filled: TestHub, tmp_path: Path) -> None:
-    checked = read.verify(await backup(filled, tmp_path / "b", tables_only=True))
+async def test_a_tables_only_backup_contains_no_objects(
+    filled_hub: TestHub, tmp_path: Path
+) -> None:
+    checked = read.verify(await backup(filled_hub, tmp_path / "b", tables_only=True))
     assert checked.objects == 0
     assert checked.header.tables_only
 
 
 async def test_a_backup_lists_a_missing_object_and_contains_the_others(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
-    stored = sorted((filled.folder / "data/storage").glob("??/*"))
+    stored = sorted((filled_hub.folder / "data/storage").glob("??/*"))
     stored[0].unlink()
-    checked = read.verify(await backup(filled, tmp_path / "b"))
+    checked = read.verify(await backup(filled_hub, tmp_path / "b"))
     assert checked.manifest.missing == (stored[0].name,)
     assert checked.objects == 1
 
 
 @pytest.mark.extended
 async def test_only_the_passphrase_decrypts_the_root_secret(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
-    path = await backup(filled, tmp_path / "b")
+    path = await backup(filled_hub, tmp_path / "b")
     header, wrapped = read.read_header(path)
-    assert read.decrypt_root_secret(header, wrapped, PASSPHRASE) == filled.hub.keys.root
+    assert read.decrypt_root_secret(header, wrapped, PASSPHRASE) == filled_hub.hub.keys.root
     with pytest.raises(InvalidBackup, match="passphrase"):
         read.decrypt_root_secret(header, wrapped, "another passphrase")
     with pytest.raises(InvalidBackup, match="--passphrase-file"):
         read.decrypt_root_secret(header, wrapped, None)
-    read.verify_root_secret(header, filled.hub.keys.root)
+    read.verify_root_secret(header, filled_hub.hub.keys.root)
     with pytest.raises(InvalidBackup, match="SECRET_KEY_BASE"):
         read.verify_root_secret(header, b"x" * 32)
-    assert filled.hub.keys.root not in path.read_bytes()
+    assert filled_hub.hub.keys.root not in path.read_bytes()
 
 
 async def test_a_backup_without_a_passphrase_omits_the_root_secret(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
-    path = await backup(filled, tmp_path / "b", passphrase=None)
+    path = await backup(filled_hub, tmp_path / "b", passphrase=None)
     header, wrapped = read.read_header(path)
     assert (header.secrets, wrapped) == ("none", None)
     with tarfile.open(path) as opened:
         assert "secret" not in opened.getnames()
-    read.verify_root_secret(header, filled.hub.keys.root)
+    read.verify_root_secret(header, filled_hub.hub.keys.root)
 
 
 async def test_a_mismatched_signing_key_fingerprint_is_rejected(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
     import msgspec
 
-    path = await backup(filled, tmp_path / "b")
+    path = await backup(filled_hub, tmp_path / "b")
     header, _ = read.read_header(path)
     invalid = msgspec.structs.replace(header, fingerprint="SHA256:other")
     with pytest.raises(InvalidBackup, match="SHA256:other"):
-        read.verify_root_secret(invalid, filled.hub.keys.root)
+        read.verify_root_secret(invalid, filled_hub.hub.keys.root)
 
 
 @pytest.mark.extended
-async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Path) -> None:
-    path = await backup(filled, tmp_path / "b")
-    before = sorted(str(each) for each in (filled.folder / "data").rglob("*"))
+async def test_a_restore_needs_an_empty_directory(filled_hub: TestHub, tmp_path: Path) -> None:
+    path = await backup(filled_hub, tmp_path / "b")
+    before = sorted(str(each) for each in (filled_hub.folder / "data").rglob("*"))
     with pytest.raises(InvalidBackup, match="already holds a hub"):
-        await restore_backup(path, filled.folder)
-    assert sorted(str(each) for each in (filled.folder / "data").rglob("*")) == before
+        await restore_backup(path, filled_hub.folder)
+    assert sorted(str(each) for each in (filled_hub.folder / "data").rglob("*")) == before
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("step", [0, 1, 2, 3])
 async def test_an_interrupted_restore_prevents_startup_and_can_be_repeated(
-    filled: TestHub, tmp_path: Path, step: int
+    filled_hub: TestHub, tmp_path: Path, step: int
 ) -> None:
-    path = await backup(filled, tmp_path / "b")
+    path = await backup(filled_hub, tmp_path / "b")
     header, wrapped = read.read_header(path)
     old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
     assert old is not None
@@ -182,15 +184,15 @@ async def test_an_interrupted_restore_prevents_startup_and_can_be_repeated(
     await restore.restore(restore.FileBackup(path), old, target, lambda size: None)
     await storage.close()
     async with app.open_hub(loaded) as hub:
-        assert hub.keys.fingerprint == filled.hub.keys.fingerprint
+        assert hub.keys.fingerprint == filled_hub.hub.keys.fingerprint
 
 
 # --- what is not whole
 
 
 @pytest.fixture
-async def intact_backup(filled: TestHub, tmp_path: Path) -> Path:
-    return await backup(filled, tmp_path / "whole")
+async def intact_backup(filled_hub: TestHub, tmp_path: Path) -> Path:
+    return await backup(filled_hub, tmp_path / "whole")
 
 
 @hypothesis_settings(
@@ -269,7 +271,7 @@ def test_a_tampered_root_secret_cannot_be_decrypted() -> None:
 
 @pytest.mark.extended
 async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retained(
-    filled: TestHub, tmp_path: Path
+    filled_hub: TestHub, tmp_path: Path
 ) -> None:
     def schedule() -> ArchiveSchedule:
         return ArchiveSchedule(
@@ -282,15 +284,15 @@ async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retaine
 
     created = []
     for _ in range(4):
-        assert await schedule()._is_due(filled.hub.backup_source())
-        created.append(await create_archive(schedule(), filled.hub.backup_source()))
-        assert not await schedule()._is_due(filled.hub.backup_source())
-        filled.clock.ahead += timedelta(hours=6, seconds=1)
+        assert await schedule()._is_due(filled_hub.hub.backup_source())
+        created.append(await create_archive(schedule(), filled_hub.hub.backup_source()))
+        assert not await schedule()._is_due(filled_hub.hub.backup_source())
+        filled_hub.clock.ahead += timedelta(hours=6, seconds=1)
     assert sorted((tmp_path / "kept").glob("hexhub-*")) == created[2:]
     for path in created[2:]:
         read.verify(path)
     (tmp_path / "kept/notes.txt").write_text("not ours")
-    await create_archive(schedule(), filled.hub.backup_source())
+    await create_archive(schedule(), filled_hub.hub.backup_source())
     assert (tmp_path / "kept/notes.txt").exists()
 
 
@@ -337,34 +339,36 @@ def test_a_header_with_invalid_utf8_is_refused(tmp_path):
         read.verify(path)
 
 
-async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_one(filled, tmp_path):
-    source, every = filled.hub.backup_source(), timedelta(hours=6)
+async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_one(
+    filled_hub, tmp_path
+):
+    source, every = filled_hub.hub.backup_source(), timedelta(hours=6)
     schedule = ArchiveSchedule(
         folder=tmp_path / "backups", every=every, keep=1, passphrase=None, tables_only=False
     )
     complete = await create_archive(schedule, source)
     last_success = schedule.last.replace(microsecond=0)
-    next((filled.folder / "data/storage").glob("??/*")).unlink()
+    next((filled_hub.folder / "data/storage").glob("??/*")).unlink()
 
     for _ in range(2):
-        filled.clock.ahead += every
+        filled_hub.clock.ahead += every
         with suppress(HubError):
             await schedule.task(lambda: source).step()
         assert complete.exists()
-        assert not await schedule._is_due(filled.hub.backup_source())
+        assert not await schedule._is_due(filled_hub.hub.backup_source())
 
     assert (schedule.failures, schedule.last) == (2, last_success)
     (incomplete,) = set(schedule.folder.glob("hexhub-*")) - {complete}
-    with filled.hub.store.view() as view:
+    with filled_hub.hub.store.view() as view:
         (outcome,) = backups.outcomes(view).values()
     assert incomplete.name in outcome.error
     assert read.verify(schedule.find(incomplete.name)).objects == 1
 
 
-async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
-    lost = next((filled.folder / "data/storage").glob("??/*"))
+async def test_the_verify_command_lists_missing_objects(filled_hub, tmp_path):
+    lost = next((filled_hub.folder / "data/storage").glob("??/*"))
     lost.unlink()
-    path = await backup(filled, tmp_path / "b")
+    path = await backup(filled_hub, tmp_path / "b")
     result = await asyncio.to_thread(CliRunner().invoke, verify, [str(path)])
     output = result.output
     assert result.exit_code == 0
@@ -373,9 +377,9 @@ async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
 
 
 async def test_a_rotation_during_the_snapshot_leaves_a_restorable_backup(
-    filled, tmp_path, monkeypatch
+    filled_hub, tmp_path, monkeypatch
 ):
-    hub, snapshot, new = filled.hub, filled.hub.node.snapshot, NEW_SECRET.encode()
+    hub, snapshot, new = filled_hub.hub, filled_hub.hub.node.snapshot, NEW_SECRET.encode()
 
     async def snapshot_then_rotate():
         monkeypatch.setattr(hub.node, "snapshot", snapshot)
@@ -384,33 +388,33 @@ async def test_a_rotation_during_the_snapshot_leaves_a_restorable_backup(
         return folder
 
     monkeypatch.setattr(hub.node, "snapshot", snapshot_then_rotate)
-    path = await backup(filled, tmp_path / "b", passphrase=None, tables_only=True)
+    path = await backup(filled_hub, tmp_path / "b", passphrase=None, tables_only=True)
     target = restore.Target(data_dir=tmp_path / "new", node="n", storage=hub.storage, root=new)
     restored = await restore.restore(restore.FileBackup(path), new, target, lambda size: None)
     assert restored.header.fingerprint == hub.keys.fingerprint
 
 
-async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp_path):
+async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled_hub, tmp_path):
     (tmp_path / "hexhub-29990101T000000Z.tar.gz").touch()
     schedule = ArchiveSchedule(
         folder=tmp_path, every=timedelta(hours=1), keep=1, passphrase=None, tables_only=True
     )
-    assert await schedule._is_due(filled.hub.backup_source())
-    assert (await create_archive(schedule, filled.hub.backup_source())).exists()
-    assert not await schedule._is_due(filled.hub.backup_source())
+    assert await schedule._is_due(filled_hub.hub.backup_source())
+    assert (await create_archive(schedule, filled_hub.hub.backup_source())).exists()
+    assert not await schedule._is_due(filled_hub.hub.backup_source())
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("storage", ["old", "new"])
 async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
-    filled, tmp_path, storage
+    filled_hub, tmp_path, storage
 ):
-    path = await backup(filled, tmp_path / "b", passphrase=None, tables_only=True)
+    path = await backup(filled_hub, tmp_path / "b", passphrase=None, tables_only=True)
     environment = {
         "PATH": os.environ["PATH"],
         "DATA_DIR": str(tmp_path / "new/data"),
         "STORAGE_PATH": str(tmp_path / storage / "data/storage"),
-        "SECRET_KEY_BASE": filled.hub.keys.root.decode(),
+        "SECRET_KEY_BASE": filled_hub.hub.keys.root.decode(),
     }
     command = [sys.executable, "-m", "hexhub", "backup", "restore", str(path)]
     output = await asyncio.to_thread(node.run, command, cwd=node.ROOT, environment=environment)

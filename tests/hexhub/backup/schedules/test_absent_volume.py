@@ -11,13 +11,13 @@ from tests.hexhub.storage.maintenance import publish
 
 
 @pytest.fixture
-def mounted(monkeypatch):
+def mount_points(monkeypatch):
     points = set()
     monkeypatch.setattr(os.path, "ismount", lambda path: path in points or str(path) == "/")
     return points
 
 
-def test_a_volume_in_fstab_is_required(tmp_path, mounted):
+def test_a_volume_in_fstab_is_required(tmp_path, mount_points):
     volume = BackupVolume(tmp_path / "a disk/hub", tmp_path / "data", tmp_path / "fstab")
     point = f"{tmp_path}/a\\040disk"
     ignored = f"#x {point} ext4\n\n/srv {point} none rw,bind\nx {tmp_path} ext4\nx /other ext4\n"
@@ -26,18 +26,18 @@ def test_a_volume_in_fstab_is_required(tmp_path, mounted):
     volume.fstab.write_text(f"{ignored}LABEL=backups {point} ext4 nofail 0 2\n")
     with pytest.raises(OSError, match="a disk is not mounted"):
         volume.require_mounted()
-    mounted.add(tmp_path / "a disk")
+    mount_points.add(tmp_path / "a disk")
     volume.require_mounted()
 
 
-async def test_a_volume_that_was_used_before_is_required(tmp_path, mounted, monkeypatch):
+async def test_a_volume_that_was_used_before_is_required(tmp_path, mount_points, monkeypatch):
     monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_backups)
     folder = tmp_path / "backups"
-    mounted.add(folder)
+    mount_points.add(folder)
     async with operated(tmp_path, HEXHUB_BACKUP_DIR=str(folder)) as node:
         await publish(node.hub, "acorn")
         assert (await node("backup", "run")).code == 0
-    mounted.clear()
+    mount_points.clear()
     folder.rename(tmp_path / "unmounted")
     folder.mkdir()
     async with operated(tmp_path, HEXHUB_BACKUP_DIR=str(folder)) as node:

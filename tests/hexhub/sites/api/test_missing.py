@@ -9,8 +9,8 @@ from tests.hexhub.packages import package
 
 
 @pytest.fixture
-async def acorn(hub: TestHub, mara: Person) -> Person:
-    """Who published `acorn`, and `oak` in `forest`."""
+async def publisher(hub: TestHub, mara: Person) -> Person:
+    """The user who published the public `acorn`, and `oak` in the organization `forest`."""
     await hub.organization("forest", mara)
     assert (await mara.publish(package("acorn"))).status == 201
     assert (await mara.publish(package("oak"), repository="forest")).status == 201
@@ -34,15 +34,17 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     ],
 )
 async def test_a_404_names_the_missing_path_component(
-    acorn: Person, method: str, path: str, message: str
+    publisher: Person, method: str, path: str, message: str
 ) -> None:
     data = package("elm") if method == "POST" else None
-    response = await acorn.request(method, path, data=data)
+    response = await publisher.request(method, path, data=data)
     assert response.status == 404
     assert response.value["message"].startswith(message)
 
 
-async def test_private_and_missing_resources_have_the_same_404(hub: TestHub, acorn: Person) -> None:
+async def test_private_and_missing_resources_have_the_same_404(
+    hub: TestHub, publisher: Person
+) -> None:
     stranger = await hub.user("otto")
     for who in (stranger, hub.nobody):
         for path in ("", "/packages/oak", "/packages/oak/releases/1.0.0"):

@@ -42,7 +42,7 @@ def servers(tmp_path_factory):
 
 
 @pytest.fixture(autouse=True)
-def isolated(monkeypatch):
+def local_dns_without_retries(monkeypatch):
     """Replaces DNS, and disables retries."""
     resolve = socket.getaddrinfo
 

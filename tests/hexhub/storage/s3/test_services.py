@@ -19,7 +19,7 @@ from tests.support.clock import ManualClock
 
 
 @pytest.fixture
-async def proxy(s3_server, monkeypatch):
+async def bucket_and_faults(s3_server, monkeypatch):
     monkeypatch.setattr(retries, "THROTTLE_S", 0.001)
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
@@ -27,13 +27,13 @@ async def proxy(s3_server, monkeypatch):
 
 
 @pytest.fixture
-def faults(proxy):
-    return proxy[1]
+def faults(bucket_and_faults):
+    return bucket_and_faults[1]
 
 
 @pytest.fixture(params=[S3Storage, BackupBucket])
-async def storage(proxy, request):
-    storage = await request.param.connect(proxy[0], ManualClock())
+async def storage(bucket_and_faults, request):
+    storage = await request.param.connect(bucket_and_faults[0], ManualClock())
     yield storage
     await storage.close()
 
@@ -135,10 +135,12 @@ async def test_a_deleted_bucket_is_not_writable(storage):
     assert await buckets.probe(storage)
 
 
-async def test_a_replica_at_its_disk_reserve_reads_from_the_bucket(proxy, spool, tmp_path):
+async def test_a_replica_at_its_disk_reserve_reads_from_the_bucket(
+    bucket_and_faults, spool, tmp_path
+):
     cache = ReplicaCache(tmp_path / "cache", ManualClock())
     cache.reserve = disk_reserve.DiskReserve(tmp_path, 1 << 60)
-    bucket = await S3Storage.connect(proxy[0])
+    bucket = await S3Storage.connect(bucket_and_faults[0])
     storage = ReplicaBucketStorage(bucket, cache, spool, lambda: True)
     assert await read(storage, await put(storage, spool, b"content")) == b"content"
     assert await cache.is_empty()

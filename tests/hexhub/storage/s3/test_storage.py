@@ -34,12 +34,12 @@ from tests.support.clock import ManualClock
 
 
 @pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
+def two_attempts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retries, "TRIES", 2)
 
 
 @pytest.fixture
-async def proxied(s3_server: str) -> AsyncIterator[tuple[S3Storage, Faults]]:
+async def storage_and_faults(s3_server: str) -> AsyncIterator[tuple[S3Storage, Faults]]:
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
         storage = await S3Storage.connect(replace(bucket, endpoint=address), ManualClock())
@@ -58,9 +58,9 @@ LARGE = os.urandom(PART + 1000)
 
 @pytest.mark.parametrize("status", [500, 503, 429, 0])
 async def test_a_transient_s3_error_is_retried(
-    proxied: tuple[S3Storage, Faults], spool: Spool, status: int
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool, status: int
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     faults.statuses = [status]
     checksum = await put(storage, spool, BODY)
     faults.statuses = [status]
@@ -68,9 +68,9 @@ async def test_a_transient_s3_error_is_retried(
 
 
 async def test_a_truncated_download_resumes_at_its_offset(
-    proxied: tuple[S3Storage, Faults], spool: Spool
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     checksum = await put(storage, spool, BODY)
     faults.cut_after = [100_000, 0, 50_000, 30_000, 30_000, 30_000]
     assert await read(storage, checksum) == BODY
@@ -81,9 +81,9 @@ async def test_a_truncated_download_resumes_at_its_offset(
 
 
 async def test_a_corrupt_download_fails_before_its_last_byte(
-    proxied: tuple[S3Storage, Faults], spool: Spool
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     checksum = await put(storage, spool, BODY)
     faults.flip = True
     blob = await storage.open(checksum)
@@ -104,9 +104,9 @@ async def test_a_corrupt_download_fails_before_its_last_byte(
 
 
 async def test_a_failed_multipart_upload_is_aborted(
-    proxied: tuple[S3Storage, Faults], spool: Spool, s3_server: str
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool, s3_server: str
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
 
     async def fail_after_begin() -> None:
         while not any(method == "PUT" for method, _ in faults.seen):  # noqa: ASYNC110
@@ -144,9 +144,9 @@ async def test_the_startup_check_reports_a_misconfigured_bucket(
 
 
 async def test_the_check_distinguishes_an_outage_from_denied_access(
-    proxied: tuple[S3Storage, Faults],
+    storage_and_faults: tuple[S3Storage, Faults],
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     faults.down = True
     with pytest.raises(Unavailable):
         await storage.check()
@@ -158,29 +158,29 @@ async def test_the_check_distinguishes_an_outage_from_denied_access(
 
 
 async def test_a_bucket_that_may_not_be_listed_is_refused_at_start(
-    proxied: tuple[S3Storage, Faults],
+    storage_and_faults: tuple[S3Storage, Faults],
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     faults.missing_is_403 = True
     with pytest.raises(CannotStart, match="s3:ListBucket"):
         await storage.check()
 
 
 async def test_a_multipart_upload_survives_a_lost_completion_response(
-    proxied: tuple[S3Storage, Faults], spool: Spool
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     faults.lose_completion = True
     assert await read(storage, await put(storage, spool, LARGE)) == LARGE
     assert not faults.lose_completion
 
 
 async def test_an_older_object_does_not_stand_in_for_an_upload_that_failed(
-    proxied: tuple[S3Storage, Faults], spool: Spool, monkeypatch: pytest.MonkeyPatch
+    storage_and_faults: tuple[S3Storage, Faults], spool: Spool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     await put(storage, spool, LARGE)
-    monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))  # so that it is put again
+    monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))  # the object is uploaded again
     faults.refuse_completion = True
     with pytest.raises(Unavailable):
         await put(storage, spool, LARGE)
@@ -196,20 +196,22 @@ async def versions(storage: S3Storage) -> int:
 
 
 @pytest.fixture
-async def versioned(
-    proxied: tuple[S3Storage, Faults],
+async def versioned_storage_and_faults(
+    storage_and_faults: tuple[S3Storage, Faults],
 ) -> tuple[S3Storage, Faults]:
-    storage, _ = proxied
+    storage, _ = storage_and_faults
     await storage.connection.client.put_bucket_versioning(
         Bucket=storage.bucket_name, VersioningConfiguration={"Status": "Enabled"}
     )
-    return proxied
+    return storage_and_faults
 
 
 async def test_an_erased_object_leaves_no_version(
-    versioned: tuple[S3Storage, Faults], spool: Spool, monkeypatch: pytest.MonkeyPatch
+    versioned_storage_and_faults: tuple[S3Storage, Faults],
+    spool: Spool,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    storage, _ = versioned
+    storage, _ = versioned_storage_and_faults
     monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))
     swept, retained = await put(storage, spool, b"secret"), await put(storage, spool, b"kept")
     await put(storage, spool, b"secret")
@@ -223,9 +225,9 @@ async def test_an_erased_object_leaves_no_version(
 
 
 async def test_erase_reports_a_missing_permission_to_delete_versions(
-    versioned: tuple[S3Storage, Faults], spool: Spool
+    versioned_storage_and_faults: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
-    storage, faults = versioned
+    storage, faults = versioned_storage_and_faults
     checksum = await put(storage, spool, b"secret")
     faults.keep_versions = True
     for _ in range(2):
@@ -237,9 +239,9 @@ async def test_erase_reports_a_missing_permission_to_delete_versions(
 
 
 async def test_the_check_leaves_no_version_in_a_versioned_bucket(
-    versioned: tuple[S3Storage, Faults],
+    versioned_storage_and_faults: tuple[S3Storage, Faults],
 ) -> None:
-    storage, faults = versioned
+    storage, faults = versioned_storage_and_faults
     await storage.check()
     assert storage.removes_for_good
     assert await versions(storage) == 0
@@ -252,10 +254,10 @@ async def test_the_check_leaves_no_version_in_a_versioned_bucket(
 
 
 @pytest.fixture
-async def hybrid(
-    proxied: tuple[S3Storage, Faults], tmp_path: Path
+async def hybrid_and_faults(
+    storage_and_faults: tuple[S3Storage, Faults], tmp_path: Path
 ) -> AsyncIterator[tuple[HybridStorage, Faults]]:
-    storage, faults = proxied
+    storage, faults = storage_and_faults
     local = LocalStorage(tmp_path / "cache")
     found = HybridStorage(storage, local, Spool(tmp_path / "spool-cache"), 100_000)
     await found.load_cache()
@@ -264,9 +266,9 @@ async def hybrid(
 
 
 async def test_cached_objects_are_readable_during_a_bucket_outage(
-    hybrid: tuple[HybridStorage, Faults], spool: Spool
+    hybrid_and_faults: tuple[HybridStorage, Faults], spool: Spool
 ) -> None:
-    storage, faults = hybrid
+    storage, faults = hybrid_and_faults
     checksum = await put(storage, spool, b"warm" * 100)
     faults.down = True
     assert await read(storage, checksum) == b"warm" * 100
@@ -277,9 +279,9 @@ async def test_cached_objects_are_readable_during_a_bucket_outage(
 
 
 async def test_least_recently_used_objects_are_evicted_and_refetched(
-    hybrid: tuple[HybridStorage, Faults], spool: Spool
+    hybrid_and_faults: tuple[HybridStorage, Faults], spool: Spool
 ) -> None:
-    storage, _ = hybrid
+    storage, _ = hybrid_and_faults
     bodies = [bytes([number]) * 30_000 for number in range(3)]
     sums = [await put(storage, spool, body) for body in bodies]
     await read(storage, sums[0])
@@ -293,9 +295,9 @@ async def test_least_recently_used_objects_are_evicted_and_refetched(
 
 
 async def test_many_readers_of_a_cold_object_fetch_it_once(
-    hybrid: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
+    hybrid_and_faults: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
 ) -> None:
-    storage, faults = hybrid
+    storage, faults = hybrid_and_faults
     checksum = await put(storage, spool, b"cold" * 5000)
     await storage._local.drop(checksum)
     faults.seen.clear()
@@ -304,9 +306,9 @@ async def test_many_readers_of_a_cold_object_fetch_it_once(
 
 
 async def test_a_copy_with_a_flipped_bit_is_fetched_again(
-    hybrid: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
+    hybrid_and_faults: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
 ) -> None:
-    storage, _ = hybrid
+    storage, _ = hybrid_and_faults
     checksum = await put(storage, spool, b"sound" * 100)
     copy = tmp_path / "cache" / checksum.hex()[:2] / checksum.hex()
     copy.write_bytes(b"Sound" + b"sound" * 99)
@@ -318,8 +320,10 @@ async def test_a_copy_with_a_flipped_bit_is_fetched_again(
 
 
 @pytest.mark.parametrize("code", [errno.EROFS, errno.EIO])
-async def test_a_failed_cache_disk_does_not_fail_reads_or_uploads(hybrid, spool, monkeypatch, code):
-    storage, _ = hybrid
+async def test_a_failed_cache_disk_does_not_fail_reads_or_uploads(
+    hybrid_and_faults, spool, monkeypatch, code
+):
+    storage, _ = hybrid_and_faults
     cold, warm = await put(storage, spool, b"cold"), await put(storage, spool, b"warm")
     await storage._local.drop(cold)
     failing = ["_touch", "_move", "_drop"] + ["_open"] * (code == errno.EIO)
@@ -334,9 +338,9 @@ async def test_a_failed_cache_disk_does_not_fail_reads_or_uploads(hybrid, spool,
 
 
 async def test_the_cache_is_reloaded_after_a_restart(
-    hybrid: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
+    hybrid_and_faults: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
 ) -> None:
-    storage, faults = hybrid
+    storage, faults = hybrid_and_faults
     checksum = await put(storage, spool, b"kept" * 100)
     local = LocalStorage(tmp_path / "cache")
     again = HybridStorage(storage.bucket, local, Spool(tmp_path / "spool-again"), 100_000)

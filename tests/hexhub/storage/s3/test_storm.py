@@ -23,8 +23,8 @@ ILLS = (503, 500, 0)
 
 
 @pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(retries, "TRIES", 1)  # so that a fault is felt, and not smoothed over
+def no_retries(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(retries, "TRIES", 1)  # a retry would hide the fault
 
 
 async def inject_faults(faults: Faults, chance: random.Random, over: asyncio.Event) -> None:
