@@ -1,6 +1,6 @@
 """The caching mirror of the upstream repository.
 
-hexhub/DESIGN.md#mirror follows a download through the modules. An import contract orders them.
+hexhub/mirror/DESIGN.md follows a download through the modules. An import contract orders them.
 
 One `Mirror` holds all state of one upstream. Its row keys and response cache slots start with
 `~NAME/`, and its tasks and peer service end with `/NAME`. Those of `hexpm` have neither, so every
