@@ -1,4 +1,4 @@
-"""Assigns tests to tiers by what they start. CONTRIBUTING.md describes the tiers."""
+"""Assigns tests to tiers by what they start. docs/contributing/testing.md describes the tiers."""
 
 from pathlib import Path
 

@@ -51,7 +51,7 @@ def test_storing_durations_retains_the_tests_that_did_not_run(tmp_path):
 
 
 def test_contributing_lists_every_subject_and_their_directories_exist():
-    page = (ROOT / "CONTRIBUTING.md").read_text()
+    page = (ROOT / "docs/contributing/testing.md").read_text()
     for name, directories in subjects.DIRECTORIES.items():
         assert f"`{name}`" in page
         assert all((ROOT / "tests" / each).is_dir() for each in directories)

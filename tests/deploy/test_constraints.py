@@ -17,7 +17,7 @@ DECLARED = [
     for group in (PROJECT["dependencies"], *PROJECT["optional-dependencies"].values())
     for line in group
 ]
-UPDATE = "update constraints.txt: see Dependencies in CONTRIBUTING.md"
+UPDATE = "update constraints.txt: see docs/contributing/releasing.md#dependencies"
 
 
 @pytest.fixture(scope="module", params=["3.11.2", "3.11.5", "3.15.0"])

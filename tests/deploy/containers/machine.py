@@ -27,7 +27,7 @@ PROBE = """ip link add probe type bridge && ip link add one type veth peer name 
 def require_programs(*programs):
     """CI does not install these, so their absence is never a failure."""
     if missing := [each for each in programs if shutil.which(each) is None]:
-        pytest.skip(f"{', '.join(missing)} not installed (see CONTRIBUTING.md)")
+        pytest.skip(f"{', '.join(missing)} not installed (see docs/contributing/testing.md)")
 
 
 def require_kernel():
