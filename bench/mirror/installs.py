@@ -173,9 +173,9 @@ class Deployment:
 
         Targets apply to one node and 8 connections: otherwise this machine's cores are the limit.
         """
-        cpu, requests = self.cpu_s(), self.upstream.requests.value
+        requests = self.upstream.requests.value
         seconds, failures = self.run(self.url, projects, connections)
-        cpu, requests = self.cpu_s() - cpu, self.upstream.requests.value - requests
+        requests = self.upstream.requests.value - requests
         target = target if connections == 8 and len(self.nodes) == 1 else None
         if failures or (target is not None and seconds > target * direct):
             self.missed.append(f"{self.title}, {connections} connections: {label}")
@@ -186,7 +186,6 @@ class Deployment:
                 f"{seconds:.2f}" + (f" ({failures} failed)" if failures else ""),
                 f"{direct:.2f}",
                 f"{seconds / direct:.2f}",
-                f"{cpu:.2f}",
                 str(requests),
             )
         )
@@ -291,9 +290,8 @@ def burst(hub: Deployment) -> None:
     """Restart every node, then start simultaneous installs from the merged repository."""
     hub.stop()
     hub.start()
-    cpu = hub.cpu_s()
     seconds, failures = hub.run(f"{hub.url}/repo", PROJECTS[:1] * BURST)
-    result = f"{BURST - failures} succeeded, {seconds:.1f} s, {hub.cpu_s() - cpu:.1f} CPU seconds"
+    result = f"{BURST - failures} succeeded, {seconds:.1f} s"
     hub.figures.append((f"{BURST} simultaneous installs after a restart", result))
     if failures:
         hub.missed.append(f"{hub.title}: installs after a restart")
@@ -334,7 +332,7 @@ def main() -> None:
         for hub in hubs:
             burst(hub)
     for hub in hubs:
-        head = ("connections", "seconds", "no mirror", "ratio", "CPU seconds")
+        head = ("connections", "seconds", "no mirror", "ratio")
         tables.show((hub.title, *head, "upstream requests"), hub.rows)
         tables.show((hub.title, ""), hub.figures)
     tables.show(("bare proxy: upstream connections", "seconds", "no mirror", "ratio"), bare)

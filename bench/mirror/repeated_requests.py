@@ -1,4 +1,4 @@
-"""Benchmark the CPU time of a file's first four requests, on one node and on three behind HAProxy.
+"""Compare the CPU time of a file's first four requests, on one node and on three behind HAProxy.
 
     python -m bench.mirror.repeated_requests [--rounds 7] [--checkout DIR]
 
@@ -97,11 +97,10 @@ def main() -> None:
     rows, missed = [], []
     for request, target in TARGETS.items():
         ratio = median(three / one for one, three in samples[request])
-        cells = (f"{median(column):,.0f}" for column in zip(*samples[request], strict=True))
-        rows.append((f"{request} request", *cells, f"{ratio:.1f}"))
+        rows.append((f"{request} request", f"{ratio:.1f}"))
         if target and ratio > target:
             missed.append(request)
-    tables.show(("CPU µs per file", "one node", "three nodes", "ratio"), rows)
+    tables.show(("CPU time per file", "three nodes, times one node"), rows)
     if missed:
         sys.exit(f"missed: the {' and '.join(missed)} request")
 
