@@ -83,7 +83,8 @@ class Provider:
             "max_age": str(MAX_AGE_S),
         }
         if again:
-            parameters |= {"prompt": "login", "max_age": "1"}  # Glewlwyd rejects 0
+            # Authentik and GitLab check the age again after their own login form.
+            parameters |= {"prompt": "login", "max_age": "60"}
         if settings.prompt_consent and "offline_access" in _scopes(settings, found):
             parameters["prompt"] = (
                 "login consent" if again else "consent"

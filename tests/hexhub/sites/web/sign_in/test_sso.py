@@ -147,7 +147,7 @@ async def test_sensitive_pages_reauthenticate_at_the_provider(hub, acme, browser
     page = await visit(browser, acme, again)
     assert page.status == 401
     assert "did not ask you to reauthenticate" in page.text
-    assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "1")
+    assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "60")
     acme.override = {"sub": "2"}
     assert (await visit(browser, acme, again)).status == 401
     assert (await browser.get("/dashboard/delete")).status == 303
