@@ -154,6 +154,27 @@ def existing_users(view: View, ids: Iterable[str]) -> list[str]:
     return [id for id in ids if view.get(ScimUser, id) is not None]
 
 
+def create_user(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> ScimUser:
+    """Store a new SCIM user, or reactivate the one with its `externalId`. Raises StateConflict.
+
+    A directory searches by login, so it does not find a rehire who has a new one.
+    """
+    earlier = look_up(tx, ScimUser, "external", row.external_id) if row.external_id else []
+    for before in earlier:
+        if row.is_active and not before.is_active and before.named != row.named:
+            row = msgspec.structs.replace(
+                row, id=before.id, version=before.version, created_at=before.created_at
+            )
+            # The directory considers the user new, and would never remove the earlier groups.
+            for member in list(tx.find(ScimMember, "user", row.id)):
+                tx.delete(member)
+            for username in accounts(tx, issuer, [row.id]):
+                group_roles.withdraw_claims(tx, username, (), now, lasting=False)
+    return put_user(tx, origin, issuer, row, now)
+
+
 def put_user(
     tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
 ) -> ScimUser:

@@ -154,7 +154,7 @@ class Tables(ScimStorage):
         now, id = self._request.hub.now(), uuid4().hex
         if isinstance(resource, User):
             new = resources.user_row(resource, id, 0, now, now)
-            return self._put_user(msgspec.structs.replace(new, active=new.is_active))
+            return self._put_user(msgspec.structs.replace(new, active=new.is_active), is_new=True)
         assert isinstance(resource, Group)
         members = self._known(resource)
         put, row = scim.put_group, resources.group_row(resource, id, 0, now, now)
@@ -269,8 +269,8 @@ class Tables(ScimStorage):
         names = self._do(self._read(scim.accounts, self._request.issuer, ids))
         self._do(sso_rechecks.exclude_removed_members(self._store, settings, names, hub.now()))
 
-    def _put_user(self, row: ScimUser) -> User:
-        request, put = self._request, scim.put_user
+    def _put_user(self, row: ScimUser, *, is_new: bool = False) -> User:
+        request, put = self._request, scim.create_user if is_new else scim.put_user
         return resources.user(
             self._revoke(put, request.origin, request.issuer, row, row.updated_at)
         )
