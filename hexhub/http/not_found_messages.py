@@ -37,7 +37,7 @@ def describe(call: Call) -> str | None:
             is_upload = call.route.method == "POST" and call.route.pattern.endswith("/docs")
             guide = f"{call.hub.url}/help/manual/application-docs"
             return text + f" Publish the release first. For an application, see {guide}" * is_upload
-        if "who" in path and not _account_exists(view, path["who"]):
+        if "who" in path and not _account_exists(view, call, path["who"]):
             return f"There is no user {_truncate(path['who'])}."
     return None
 
@@ -67,14 +67,14 @@ def no_docs_message(package: str, version: str) -> str:
     return f"{package} {_truncate(version)} has no documentation."
 
 
-def _account_exists(view: View, who: str) -> bool:
+def _account_exists(view: View, call: Call, who: str) -> bool:
     if view.get(Organization, who) is not None:
         return True
     try:
-        users.find_public(view, who)
+        user = users.find_public(view, who)
     except NotFound:
         return False
-    return True
+    return "@" not in who or viewers.may_see_address(view, call.viewer, user.username)
 
 
 def _truncate(text: str) -> str:

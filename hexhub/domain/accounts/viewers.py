@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster import View
-from hexhub.domain.accounts import anonymous_access, permissions
+from hexhub.domain.accounts import anonymous_access, permissions, users
 from hexhub.domain.accounts.anonymous_access import AnonymousAccess
 from hexhub.domain.core.actors import NOBODY, Actor
-from hexhub.schema import PUBLIC, Membership
+from hexhub.schema import PUBLIC, Membership, User
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +27,12 @@ UNRESTRICTED = Viewer(NOBODY, anonymous_access.CLOSED, is_unrestricted=True)
 def authenticated(actor: Actor) -> Viewer:
     """Return the viewer for work on behalf of an account. An anonymous actor sees nothing."""
     return Viewer(actor, anonymous_access.CLOSED)
+
+
+def may_see_address(view: View, viewer: Viewer, username: str) -> bool:
+    """Whether a user's public email address is visible. A directory's address needs a sign-in."""
+    user = view.get(User, username) if viewer.actor.anonymous else None
+    return user is None or not users.has_directory_address(view, user)
 
 
 def may_see(view: View, viewer: Viewer, repository: str, package: str | None) -> bool:

@@ -8,7 +8,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.derived import table_scans, time_slices
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import users, viewers
 from hexhub.domain.catalog import owners, packages
 from hexhub.errors import NotFound
 from hexhub.http import responses
@@ -30,7 +30,7 @@ async def index(call: Call) -> StreamResponse:
         package = packages.find(view, call.viewer, repository(call), call.path["name"])
     found = await table_scans.collect_rows(hub.store, Owner, package.repository, package.name)
     value = await time_slices.read(
-        hub.store, found, lambda view, owner: render.owner_full(hub, view, owner)
+        hub.store, found, lambda view, owner: render.owner_full(hub, view, call.viewer, owner)
     )
     return await responses.large_resource(call, value)
 
@@ -42,7 +42,9 @@ async def show(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         who = _resolve_owner(view, call.path["who"])
         owner = owners.find(view, call.viewer, repository(call), call.path["name"], who)
-        value = render.owner_full(call.hub, view, owner)
+        if "@" in who and not viewers.may_see_address(view, call.viewer, owner.username):
+            raise NotFound
+        value = render.owner_full(call.hub, view, call.viewer, owner)
     return responses.resource(call, value)
 
 

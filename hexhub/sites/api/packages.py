@@ -92,13 +92,13 @@ async def show(call: Call) -> StreamResponse:
         package = packages.find(view, call.viewer, repository(call), call.path["name"])
 
         def encoded() -> responses.Encoded:
-            value = render.package_show(hub, view, package, today)
+            value = render.package_show(hub, view, call.viewer, package, today)
             return responses.encode(value, call.format, package.updated_at)
 
         topic = (package.repository, package.name)
         if package.repository == PUBLIC:
             _allow_caching(call, package.name)
-        variant = f"{call.format} {today}"
+        variant = f"{call.format} {today} {call.actor.anonymous}"
         value: responses.Encoded = hub.registry.package_objects.get(topic, variant, encoded)
         return value
 

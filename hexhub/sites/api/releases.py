@@ -61,7 +61,7 @@ async def show(call: Call) -> StreamResponse:
                 before=_date(call.parameter("downloads_before")),
                 today=call.now.date(),
             )
-        value = render.release_show(call.hub, view, release, counted)
+        value = render.release_show(call.hub, view, call.viewer, release, counted)
     return responses.resource(
         call,
         value,

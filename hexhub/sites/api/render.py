@@ -7,7 +7,8 @@ from datetime import UTC, date, datetime
 from urllib.parse import quote
 
 from cluster import View
-from hexhub.domain.accounts import organizations
+from hexhub.domain.accounts import organizations, viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, owners, packages, snippets
 from hexhub.domain.core import provenance
 from hexhub.domain.core.actors import Actor
@@ -55,6 +56,12 @@ def user_full(hub: Hub, user: User) -> Object:
     if user.full_name:
         value["full_name"] = user.full_name
     return value
+
+
+def for_viewer(view: View, viewer: Viewer, user: Object) -> Object:
+    """Omit a rendered user's email address if it is hidden. Anonymous routes must call this."""
+    is_visible = viewers.may_see_address(view, viewer, str(user["username"]))
+    return user if is_visible else {key: each for key, each in user.items() if key != "email"}
 
 
 def owned_package(hub: Hub, owner: Owner) -> Object:
@@ -120,11 +127,11 @@ def _who_minimal(hub: Hub, view: View, username: str) -> Object:
     return {"username": username, "url": f"{hub.api_url}/users/{username}"}
 
 
-def owner_full(hub: Hub, view: View, owner: Owner) -> Object:
+def owner_full(hub: Hub, view: View, viewer: Viewer, owner: Owner) -> Object:
     """Render a package owner, which is a user or an organization, with its level."""
     user = view.get(User, owner.username)
     if user is not None:
-        return user_full(hub, user) | {"level": owner.level}
+        return for_viewer(view, viewer, user_full(hub, user)) | {"level": owner.level}
     return organization_user(hub, organizations.find(view, owner.username)) | {"level": owner.level}
 
 
@@ -164,14 +171,15 @@ def package_index(hub: Hub, view: View, package: Package, today: date) -> Object
     return _package(hub, view, package, releases, today, app=None)
 
 
-def package_show(hub: Hub, view: View, package: Package, today: date) -> Object:
+def package_show(hub: Hub, view: View, viewer: Viewer, package: Package, today: date) -> Object:
     """Render a package with its owners and advisories. Raises NotLoaded."""
     releases = visibility.releases_of(hub, view, package).all
     latest = packages.latest(releases)
     app = latest.app if latest else None
     return _package(hub, view, package, releases, today, app=app) | {
         "owners": [
-            _who_minimal(hub, view, owner.username) for owner in owners.all_of(view, package)
+            for_viewer(view, viewer, _who_minimal(hub, view, owner.username))
+            for owner in owners.all_of(view, package)
         ],
         "security_advisories": [
             advisory(row, package.repository, package.name)
@@ -256,10 +264,13 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
     }
 
 
-def release_show(hub: Hub, view: View, release: Release, counted: object) -> Object:
+def release_show(hub: Hub, view: View, viewer: Viewer, release: Release, counted: object) -> Object:
     """Render a release in full. `counted` is a download total or time series."""
     build_provenance = release.provenance
-    return release_published(hub, view, release) | {
+    value = release_published(hub, view, release)
+    if isinstance(publisher := value["publisher"], dict):
+        value["publisher"] = for_viewer(view, viewer, publisher)
+    return value | {
         "provenance": provenance.serialize(build_provenance) if build_provenance else None,
         "downloads": counted,
         "security_advisories": [

@@ -27,7 +27,9 @@ async def with_packages(call: Call, user: User) -> Object:
     packages = await time_slices.gather(
         render.owned_package(hub, owner) for some in (public, private) for owner in some
     )
-    return render.user_full(hub, user) | {
+    with hub.store.view() as view:
+        profile = render.for_viewer(view, call.viewer, render.user_full(hub, user))
+    return profile | {
         "owned_packages": {str(each["name"]): each["url"] for each in packages},
         "packages": packages,
     }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import users, viewers
 from hexhub.domain.core import validation
 from hexhub.errors import Forbidden, NotFound
 from hexhub.formats.configuration.rate_limits import AUTH
@@ -108,6 +108,8 @@ async def _show(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         organization = view.get(Organization, who)
         user = None if organization else users.find_public(view, who)
+        if user and "@" in who and not viewers.may_see_address(view, call.viewer, user.username):
+            raise NotFound
     if organization is not None:
         value, modified = render.organization_user(hub, organization), organization.updated_at
     else:

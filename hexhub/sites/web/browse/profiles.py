@@ -35,6 +35,7 @@ async def show(call: Call) -> StreamResponse:
         user = view.get(User, name.lower())
         if user is None or user.disabled:
             raise NotFound
+        shows_address = viewers.may_see_address(view, call.viewer, user.username)
         visible = frozenset(viewers.repositories(view, call.viewer))
     owned = await table_scans.collect_rows(call.hub.store, Owner, user.username, index="user")
     seen = sorted(
@@ -51,6 +52,7 @@ async def show(call: Call) -> StreamResponse:
         "browse/profile.html",
         blocked=await availability.blocked_in_list(call.hub, versions),
         person=user,
+        shows_address=shows_address,
         owned=shown,
         pager_of=pager,
         public=PUBLIC,
