@@ -47,6 +47,23 @@ class Forbidden(HubError):
     """The actor is authenticated but lacks permission (403)."""
 
 
+class SsoRequired(Forbidden):
+    """A valid personal credential whose account lacks a recent SSO confirmation (403).
+
+    It is not a 401, after which clients discard the credential.
+    """
+
+    def __init__(self, username: str, *, is_linked: bool) -> None:
+        super().__init__(f"This hub requires a recent SSO sign-in for the account {username}.")
+        self.is_linked = is_linked
+
+    def describe(self, hub_url: str) -> str:
+        """Add the next step. A direct SSO sign-in could give an unlinked user a second account."""
+        if self.is_linked:
+            return f"{self} To restore access, sign in at {hub_url}/login/sso"
+        return f"{self} To restore access, link the account at {hub_url}/dashboard/sso"
+
+
 class NotFound(HubError):
     """The resource does not exist, or is hidden from this actor (404)."""
 

@@ -37,6 +37,7 @@ from hexhub.schema import (
     Session,
     Setting,
     SourceFile,
+    SsoExemption,
     Token,
     User,
 )
@@ -62,6 +63,7 @@ GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
         Revocations,
         Rule,
         Setting,
+        SsoExemption,
         User,
     }
 )

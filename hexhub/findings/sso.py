@@ -15,6 +15,11 @@ GAPS = {
         "Administrators who left the directory, but remain active",
         "appoint another hub administrator, and run `hexhub user suspend NAME`",
     ),
+    "unmanaged_accounts": (
+        "Accounts that the provider cannot deprovision",
+        "suspend the users who have left, exempt bots with `hexhub sso exempt NAME`, "
+        "and run `hexhub sso require 30d`",
+    ),
     "unchecked_users": (
         "Users who cannot be re-checked",
         "ask them to sign in with SSO again; if that stores no refresh token, "
@@ -60,6 +65,11 @@ def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
             level = "bad" if key in FAILING else "note"
             action = key if key in ACTIONS else ""
             yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
+    if problem := status.get("requirement_problem"):
+        fix = "correct the settings, or run `hexhub sso require off`"
+        yield Finding("sso", "bad", problem, fix, cause="sso_requirement")
+    if exempt := status.get("exempt_accounts"):
+        yield Finding("sso", "ok", f"Accounts exempt from the SSO requirement: {_names(exempt)}")
 
 
 def check_encrypted_values(status: dict[str, Any]) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ from datetime import datetime
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import EVERYTHING, slot_for
-from hexhub.domain.accounts import permissions, users
+from hexhub.domain.accounts import permissions, sso_confirmation, users
 from hexhub.domain.auth import downloaders, job_keys, principals, tokens
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.credential_sources import identity_of
@@ -20,6 +20,7 @@ from hexhub.errors import (
     Forbidden,
     Malformed,
     NotFound,
+    SsoRequired,
     TooManyRequests,
     Unauthenticated,
 )
@@ -118,6 +119,9 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         if not rows:
             return None
         downloader = downloaders.identify(view, actor, repository)
+        if actor.user is not None and not actor.is_job:
+            end = sso_confirmation.deadline(view, actor.user.username)
+            ends.append(end.timestamp() if end else None)
     if actor.user is not None:
         rows.append(invalidation.row_slot(Membership, repository, actor.user.username))
     for grant in actor.job:
@@ -184,7 +188,7 @@ def identify_sender(call: Call) -> Actor:
         if value.startswith("Basic "):
             return key_actor(call, _credentials(value.removeprefix("Basic "))[1])
         return _secret_actor(call, value)
-    except (Unauthenticated, NoLeader):
+    except (Unauthenticated, SsoRequired, NoLeader):
         return NOBODY
 
 
@@ -202,7 +206,7 @@ async def _look_up(call: Call, resolve: Callable[[Call, str], Actor], secret: st
     """Resolve a credential. A replica catches up before it rejects one, which may be new."""
     try:
         return resolve(call, secret)
-    except Unauthenticated as error:
+    except (Unauthenticated, SsoRequired) as error:
         node = call.hub.node
         if isinstance(error, RevokedKey) or not (node.replica and node.lease_valid()):
             raise
@@ -270,10 +274,11 @@ def _key_owner(call: Call, secret: str) -> Actor:
         rows = _key_rows(view, hub, secret)
         if not rows:
             raise unknown_credential_error(call, Unauthenticated(INVALID_KEY))
+        call.rejected_key = f"{rows[0].owner}/{rows[0].name}"
         actor = principals.of_key(view, rows, call.now)
     if actor is None or actor.key is None:
-        call.rejected_key = f"{rows[0].owner}/{rows[0].name}"
         raise RevokedKey(_inactive_key_message(rows[0], call.now))
+    call.rejected_key = None
     if len(rows) == 1:  # a job's IP address is not disclosed to every owner that names the job
         hub.counters.key_use(actor.key, call.now, call.ip, call.user_agent)
     call.sender = actor
@@ -312,7 +317,8 @@ async def _basic(call: Call, encoded: str) -> Actor:
     if user.disabled:
         raise BadRequest("account is disabled")
     otp.check_basic(call, user)
-    return Actor(user=user)
+    with call.hub.store.view() as view:
+        return principals.of_user(view, user, call.now)
 
 
 def _key_by_basic(call: Call, secret: str) -> Actor:

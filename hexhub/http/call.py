@@ -49,6 +49,8 @@ class Call:
     """Headers to add to the response, including an error response."""
     session: Session | None = None
     """The browser's session, on pages."""
+    is_link_only: bool = False
+    """Whether the SSO requirement blocks the browser's account, which may only sign in or link."""
     visitor: str | None = None
     """The per-browser secret to which CSRF tokens are bound."""
     cache_terms: CacheTerms | None = None

@@ -78,6 +78,15 @@ def status_of(error: Exception) -> tuple[int, str | None]:
     return 500, "Internal server error"
 
 
+def describe(call: Call, error: Exception) -> tuple[int, str | None]:
+    """Like `status_of`, with a next step that depends on the hub's URL."""
+    status, message = status_of(error)
+    if isinstance(error, errors.SsoRequired):
+        message = error.describe(call.hub.url)
+        call.message = quoted_message(message)  # for a client that omits the body
+    return status, message
+
+
 def describe_too_large(error: TooLarge) -> str:
     """The message for a transaction above the size limit, which is not an outage."""
     return (
@@ -116,7 +125,7 @@ def error_object(
     call: Call, error: Exception, format: str, *, publishing: bool = False
 ) -> Response:
     """An error in the shape that Hex clients print: `status`, `message`, perhaps `errors`."""
-    status, message = status_of(error)
+    status, message = describe(call, error)
     if isinstance(error, errors.NotFound) and message == errors.NO_PAGE:
         message = not_found_messages.describe(call) or message
     value: dict[str, object] = {"status": status, "message": _with_client_message(call, message)}
@@ -135,7 +144,7 @@ def error_object(
 
 def error_text(call: Call, error: Exception) -> Response:
     """An error as plain text, for repository paths and everything outside the API."""
-    status, message = status_of(error)
+    status, message = describe(call, error)
     if isinstance(error, errors.SignatureFailure):
         call.message = quoted_message(str(error))  # for a client that omits the body
     text = f"{_with_client_message(call, message)}\n"

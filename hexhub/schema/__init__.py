@@ -120,6 +120,8 @@ from hexhub.schema.sso import (
     ScimUser,
     SignInFailure,
     SignInFailures,
+    SsoExemption,
+    SsoReminder,
     UserGroups,
     digest,
 )
@@ -247,6 +249,8 @@ __all__ = [
     "SourceFile",
     "SourceRepository",
     "SpentToken",
+    "SsoExemption",
+    "SsoReminder",
     "StagedRelease",
     "StagedResult",
     "Token",

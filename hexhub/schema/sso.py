@@ -60,6 +60,22 @@ class PendingSignUp(Record, kw_only=True):
     expires_at: datetime
 
 
+@schema.table("sso_exemptions", key=("username",))
+class SsoExemption(Record, kw_only=True):
+    """An account that needs no SSO confirmation. hub.yaml can name it before it exists."""
+
+    username: str
+    created_at: datetime
+
+
+@schema.table("sso_reminders", key=("username",))
+class SsoReminder(Record, kw_only=True):
+    """The last confirmation deadline about which a user was emailed."""
+
+    username: str
+    deadline: datetime
+
+
 @schema.table("group_mappings", key=("group", "organization"))
 class GroupMapping(Record, kw_only=True):
     """Grants a role to the members of an identity provider group.

@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import Forbidden, HubError, Unauthenticated
+from hexhub.errors import Forbidden, HubError, SsoRequired, Unauthenticated
 from hexhub.formats.network import ip_addresses
 from hexhub.formats.network.admin_requests import NODE_HEADER
 from hexhub.http import auth, forwarding, otp, parameters, responses
@@ -132,7 +132,7 @@ async def _require_administrator(call: Call) -> None:
 async def _is_administrator(call: Call) -> bool:
     try:
         return _is_admin_reader(await auth.authenticate(call))
-    except Unauthenticated:
+    except (Unauthenticated, SsoRequired):
         return False
 
 
@@ -150,7 +150,7 @@ async def _is_scraper(call: Call) -> bool:
     """
     try:
         return _is_admin_reader(await auth.repository_actor(call))
-    except Unauthenticated:
+    except (Unauthenticated, SsoRequired):
         return False
 
 

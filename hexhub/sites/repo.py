@@ -17,7 +17,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
+from hexhub.errors import Forbidden, HubError, NotFound, SsoRequired, Unauthenticated
 from hexhub.formats.repository import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
@@ -53,6 +53,8 @@ async def _repo(call: Call, handler: Handler) -> StreamResponse:
         ):
             raise NotFound
         return await _serve_reader(call, handler)
+    except SsoRequired as error:
+        return repo_refusals.encode_sso_refusal(call, error)
     except (HubError, ClusterError) as error:
         return responses.error_text(call, error)
 

@@ -13,7 +13,7 @@ from functools import cache
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.errors import HubError
+from hexhub.errors import HubError, SsoRequired
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http import client_workarounds, responses
 from hexhub.http.call import Call
@@ -23,6 +23,7 @@ from hexhub.sites.shared.content import archives
 from hexhub.sites.shared.content.refusals import Refusal
 
 HEADERS = {"Content-Type": repo_mirror.OCTETS, "Cache-Control": "no-store"}
+TARBALL_HEADERS = HEADERS | {"ETag": '"blocked"'}
 
 
 async def encode(
@@ -32,10 +33,20 @@ async def encode(
     if not (refusal.forbids_cached_copy and _accepts_replacement(call, wanted)):
         return responses.error_text(call, error)
     if wanted.version:  # rebar3 overwrites its copy, and fails to unpack it
-        return Response(body=_invalid_tarball(), headers=HEADERS | {"ETag": '"blocked"'})
+        return Response(body=_invalid_tarball(b"BLOCKED BY THE HUB"), headers=TARBALL_HEADERS)
     entry = wire.encode_package(wire.RegistryPackage(wanted.name, archives.repository(call)))
     signed = await asyncio.to_thread(signing.sign, entry, call.hub.keys.registry.private)
     return Response(body=signed.body, headers=HEADERS | {"ETag": signed.etag})
+
+
+def encode_sso_refusal(call: Call, error: SsoRequired) -> Response:
+    """Return the error, or for rebar3 a tarball that names it. No package is looked up."""
+    call.refusal = "sso_required"
+    call.metrics.refusals.labels(call.refusal).inc()
+    is_tarball = call.route.pattern.endswith("/tarballs/{file}")
+    if not (is_tarball and client_workarounds.is_rebar3(call.user_agent)):
+        return responses.error_text(call, error)
+    return Response(body=_invalid_tarball(b"SIGN IN TO THE HUB WITH SSO"), headers=TARBALL_HEADERS)
 
 
 def announce(call: Call, response: StreamResponse, denials: str) -> None:
@@ -60,9 +71,9 @@ def _is_relayed(call: Call) -> bool:
 
 
 @cache
-def _invalid_tarball() -> bytes:
-    """rebar3 prints no response header, but it prints an unknown format version."""
-    text, buffer = b"BLOCKED BY THE HUB", io.BytesIO()
+def _invalid_tarball(text: bytes) -> bytes:
+    """rebar3 prints no response header, but it prints an unknown format version of up to 32 bytes."""
+    buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.USTAR_FORMAT) as archive:
         for name in ("VERSION", "CHECKSUM", "metadata.config", "contents.tar.gz"):
             member = tarfile.TarInfo(name)

@@ -237,6 +237,15 @@ async def provision(site: Site) -> None:
     await scim("POST", "/Users", record)
 
 
+async def require_sso(site: Site) -> None:
+    await site.command("sso", "exempt", BUSY)
+    await site.command("sso", "require", "30d")
+    await site.form("/admin/sso/exempt/remove", {"username": BUSY})
+    await site.form("/admin/sso/exempt", {"username": BUSY})
+    assert site.count(s.SsoExemption) == 1
+    await site.form("/admin/sso/require", {"duration": "off"})
+
+
 async def map_groups(site: Site) -> None:
     mapping = {"group": aged.CONTRACTORS, "right": f"{LARGE_ORG}:read"}
     members = site.count(s.Membership, LARGE_ORG)

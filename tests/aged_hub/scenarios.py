@@ -61,6 +61,7 @@ DATA: Mapping[str, tuple[Step, ...]] = {
         hub_steps.apply_configuration,
         hub_steps.import_advisories,
         account_steps.map_groups,
+        account_steps.require_sso,
         account_steps.provision,
         account_steps.move_issuer,
         removal_steps.move_and_remove,

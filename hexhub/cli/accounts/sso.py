@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from datetime import datetime
 from typing import Any
 
 import click
@@ -176,6 +178,77 @@ def _format_revoked(value: Any) -> str:
     return "\n".join(lines)
 
 
+@sso.command("require")
+@example("30d")
+@example("off")
+@click.argument("duration")
+@as_json
+@click.pass_obj
+def require(options: Options, duration: str, as_json: bool) -> None:
+    """Require a recent SSO confirmation for personal credentials.
+
+    An account's keys, sessions and password work only if a sign-in or re-check confirmed its SSO
+    link within DURATION (1h to 365d, or off). `hexhub sso status` previews the effect.
+    """
+    value = options.request("POST", "/sso/require", body={"duration": duration})
+    text = _describe_requirement(value["requirement"])
+    if start := value["enforced_from"]:
+        text += f"\nNo account is blocked before {_format_time(start)}. "
+        text += with_hub("`hexhub sso status` lists those that need a sign-in.")
+    show(value, as_json, text)
+
+
+def _describe_requirement(duration: str) -> str:
+    if duration == "off":
+        return "The SSO requirement is off."
+    return f"Personal credentials need an SSO confirmation within the last {duration}."
+
+
+def _format_time(text: str) -> str:
+    return f"{datetime.fromisoformat(text):%Y-%m-%d %H:%M} UTC"
+
+
+@sso.command("exempt")
+@example("release-bot")
+@example("release-bot --remove")
+@click.argument("username")
+@click.option("--remove", is_flag=True, help="Remove the exemption.")
+@as_json
+@click.pass_obj
+def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None:
+    """Exempt an account, such as a bot, from the SSO requirement."""
+    value = options.request("POST", "/sso/exempt", body={"username": username, "remove": remove})
+    state = "is no longer" if remove else "is"
+    show(value, as_json, f"{value['username']} {state} exempt from the SSO requirement")
+
+
+def _format_requirement(status: Any) -> Iterator[str]:
+    duration = status.get("requirement", "off")  # a node before 0.10.0 reports none
+    if is_on := duration != "off":
+        yield _describe_requirement(duration)
+    if problem := status.get("requirement_problem"):
+        yield f"Problem: {problem}."
+    if accounts := status.get("unconfirmed_accounts"):
+        title = "Accounts that need" if is_on else "Accounts that `sso require` would block without"
+        rows = [
+            (row["name"], _format_block(row), row["reason"], ", ".join(row["keys"]))
+            for row in accounts
+        ]
+        yield f"{title} an SSO sign-in:\n" + format_table(
+            rows, ("USER", "BLOCKED", "REASON", "KEYS")
+        )
+    if exempt := [(row["name"], row["reason"]) for row in status.get("exempt_accounts", ())]:
+        yield "Accounts exempt from the SSO requirement:\n" + format_table(
+            exempt, ("USER", "STATE")
+        )
+
+
+def _format_block(account: Any) -> str:
+    if account["blocked_at"] is None:
+        return "no"
+    return "yes" if account["is_blocked"] else f"from {_format_time(account['blocked_at'])}"
+
+
 ACCOUNT_LISTS = {
     "deprovisioned_administrators": (
         "Administrators whom the directory deprovisioned",
@@ -196,7 +269,11 @@ ACCOUNT_LISTS = {
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
-    """List users whom re-checks or SCIM cannot deprovision."""
+    """List users whom re-checks or SCIM cannot deprovision.
+
+    Also lists the accounts and keys that the SSO requirement blocks or would block, and its
+    exemptions.
+    """
     value = options.request("GET", "/sso/status")
     sections = [
         f"{title}:\n"
@@ -205,7 +282,10 @@ def status(options: Options, as_json: bool) -> None:
         for key, (title, advice) in (GAPS | ACCOUNT_LISTS).items()
         if value.get(key)
     ]
-    show(value, as_json, "\n\n".join(sections) or "No users need attention.")
+    has_deadlines = any(row["blocked_at"] for row in value.get("unconfirmed_accounts", ()))
+    if not sections and not has_deadlines:
+        sections.append("No users need attention.")
+    show(value, as_json, "\n\n".join((*sections, *_format_requirement(value))))
 
 
 COMMANDS: tuple[click.Command, ...] = (sso,)

@@ -32,6 +32,7 @@ from hexhub.schema import (
     Organization,
     Owner,
     ScimAccount,
+    SsoExemption,
     User,
 )
 
@@ -109,6 +110,8 @@ def create(
         raise Invalid({"emails": {"email": "already in use"}})
     proven = (username, address) if origin.operator else proven
     pending_members.require_unreserved(tx, username, "username", proven)
+    if username not in proven and tx.get(SsoExemption, username):
+        raise Invalid({"username": "is reserved: contact an administrator"})
     if verified:
         pending_members.require_unreserved(tx, address, "emails", proven)
     user = User(

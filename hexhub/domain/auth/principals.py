@@ -3,6 +3,8 @@
 A derived credential is checked against its source on every request. It never has a permission that
 the source has lost, and it inherits the users accountable for the source. New grants record
 `Origin.creator`. A password or browser session has all of the user's permissions except `admin`.
+
+A personal credential raises SsoRequired while the SSO requirement blocks its account.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import effective_credentials, grants, job_publishers
+from hexhub.domain.accounts import effective_credentials, grants, job_publishers, sso_confirmation
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core.actors import Actor, JobGrant
 from hexhub.schema import Key, Organization, Session, Token, User
@@ -25,7 +27,7 @@ def of_key(view: View, rows: list[Key], now: datetime) -> Actor | None:
         if owner is None:
             continue
         if key.provenance is None:
-            return owner
+            return _confirmed(view, owner, now)
         job += _job_grants(view, owner, key)
     if not job:
         return None
@@ -42,7 +44,19 @@ def of_token(view: View, token: Token, now: datetime) -> Actor | None:
     else:
         session = view.get(Session, token.session) if token.session else None
         source = _active_owner(view, token.owner) if session and session.expires_at > now else None
+        source = source and _confirmed(view, source, now)
     return replace(source, key=None, token=token, exchanged_key=source.key) if source else None
+
+
+def of_user(view: View, user: User, now: datetime) -> Actor:
+    """The principal of an active user's verified password or browser session."""
+    return _confirmed(view, Actor(user=user), now)
+
+
+def _confirmed(view: View, actor: Actor, now: datetime) -> Actor:
+    if actor.user is not None:
+        sso_confirmation.require(view, actor.user.username, now)
+    return actor
 
 
 def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | None:

@@ -10,8 +10,7 @@ from datetime import datetime, timedelta
 
 from cluster import Transaction
 from hexhub.domain.accounts import effective_credentials, scopes, sessions
-from hexhub.domain.auth import device_codes, keys, oauth_clients
-from hexhub.domain.core.actors import Actor
+from hexhub.domain.auth import device_codes, keys, oauth_clients, principals
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import OauthRefused
 from hexhub.schema import Key, User
@@ -34,7 +33,7 @@ def issue(
     device = "".join(each if each.isalnum() or each in "._" else "-" for each in code.name)
     return keys.add(
         tx,
-        replace(origin, actor=Actor(user=user)),
+        replace(origin, actor=principals.of_user(tx, user, now)),
         session.owner,
         f"{NAME_PREFIX} {device[:DEVICE_NAME_LENGTH_MAX]}".strip(),
         tuple(map(scopes.permission, code.granted)),

@@ -12,7 +12,13 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials, permissions, scopes, sessions
+from hexhub.domain.accounts import (
+    effective_credentials,
+    permissions,
+    scopes,
+    sessions,
+    sso_confirmation,
+)
 from hexhub.domain.auth import job_keys, offline_tokens, principals
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.actors import Actor
@@ -55,8 +61,9 @@ def issue(
 ) -> IssuedTokens:
     """Issue an access token and a refresh token for a session.
 
-    The refresh token expires with the session. Refreshing does not extend it.
+    The refresh token expires with the session. Refreshing does not extend it. Raises SsoRequired.
     """
+    sso_confirmation.require(tx, session.owner.removeprefix("user:"), now)
     found = scopes.expand_repositories(tx, session.owner, granted)
     until = now + ACCESS_LIFETIME
     refresh = mint.key.sign(Claims(session.owner, mint.refresh_id, found, session.expires_at), now)

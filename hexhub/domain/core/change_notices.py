@@ -46,6 +46,7 @@ class NoticeKind(Enum):
     RULE_EFFECT = auto()
     SELF_DEMOTION = auto()
     SIMILAR_KEY = auto()
+    SSO_LOCKOUT = auto()
     TOO_FEW_APPROVERS = auto()
     UNMANAGED_ITEM = auto()
     WITHHELD_PACKAGE = auto()
@@ -56,6 +57,7 @@ LOCKOUTS = (
     NoticeKind.EXHAUSTED_QUOTA,
     NoticeKind.LAST_PUBLISHER,
     NoticeKind.SELF_DEMOTION,
+    NoticeKind.SSO_LOCKOUT,
 )
 
 

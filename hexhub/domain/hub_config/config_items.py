@@ -11,7 +11,13 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import managed_members, memberships, organizations, pending_members
+from hexhub.domain.accounts import (
+    managed_members,
+    memberships,
+    organizations,
+    pending_members,
+    sso_confirmation,
+)
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import validation
@@ -21,7 +27,7 @@ from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import notices, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import policies, release_rules, upstream_names
-from hexhub.domain.sso import group_roles
+from hexhub.domain.sso import group_roles, requirement
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.domain.trusted_publishing.config_values import identity, name_of, value_of
@@ -49,12 +55,15 @@ from hexhub.schema import (
     ReservedName,
     Retention as RetentionRow,
     Rule,
+    SsoExemption,
     User,
 )
 
 ACCEPTED_ADVISORY = "accepted advisory"
 ALLOWED_NAME = "allowed name"
 REMOVED_ISSUER = "removed issuer"
+SSO_EXEMPTION = "sso exemption"
+SSO_REQUIREMENT = "sso requirement"
 GROUP = "group"
 """A group mapping takes effect when each user's roles are next synchronized."""
 
@@ -199,6 +208,11 @@ def _remove_group(tx: Transaction, origin: Origin, name: Name, now: datetime) ->
     row = tx.get(GroupMapping, *name)
     if row is not None:
         group_roles.remove(tx, origin, row.group, (row.organization, row.role), now)
+
+
+def _sso_requirement(view: View) -> Iterator[tuple[Name, Any]]:
+    if duration := sso_confirmation.duration(view):
+        yield (), requirement.format_duration(duration)
 
 
 def _seats(view: View) -> Iterator[tuple[Name, Any]]:
@@ -501,6 +515,22 @@ KINDS = (
         near=_member,
     ),
     Kind(GROUP, _groups, _put_group, _remove_group),
+    Kind(
+        SSO_EXEMPTION,
+        lambda view: (((row.username,), None) for row in view.scan(SsoExemption)),
+        lambda tx, origin, name, value, now: requirement.exempt(tx, origin, name[0], now),
+        lambda tx, origin, name, now: requirement.remove_exemption(tx, origin, name[0], now),
+        near=lambda view, name: [(name, None)] if view.get(SsoExemption, *name) else [],
+    ),
+    Kind(
+        SSO_REQUIREMENT,
+        _sso_requirement,
+        lambda tx, origin, name, value, now: requirement.put(
+            tx, origin, requirement.parse(value), now
+        ),
+        lambda tx, origin, name, now: requirement.put(tx, origin, None, now),
+        defaults=(requirement.OFF,),
+    ),
     Kind(
         "quota",
         _quotas,

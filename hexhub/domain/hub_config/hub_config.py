@@ -29,6 +29,7 @@ from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, SecretCipher
 from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
+from hexhub.domain.sso import requirement
 from hexhub.domain.trusted_publishing import config_values
 from hexhub.domain.trusted_publishing.issuers import GITHUB
 from hexhub.errors import Invalid
@@ -37,6 +38,7 @@ from hexhub.formats.configuration.hub_config_file import (
     Organization,
     Package,
     Publishing,
+    Sso,
     rule_entry,
     rule_line,
 )
@@ -103,9 +105,14 @@ def export_config(view: View) -> HubFile:
     for (group, where), role in existing["group"]:
         if not where or where in names:
             groups[group].append(f"{where}:{role}" if where else role)
+    sso = {
+        "require": dict(existing[config_items.SSO_REQUIREMENT]).get(()),
+        "exempt": [name for (name,), _ in existing[config_items.SSO_EXEMPTION]],
+    }
     found: dict[str, Any] = {
         "organizations": {name: of[name] for name in names},
         "groups": groups,
+        "sso": {name: part for name, part in sso.items() if part},
         "issuers": _export_issuers(view, existing["issuer"]),
         "removed_issuers": [name for (name,), _ in existing[REMOVED_ISSUER]],
         **of[PUBLIC],
@@ -176,6 +183,13 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
         for right in rights:
             where, _, role = right.rpartition(":")
             yield "group", (group, where), role
+    sso = file.sso or Sso()
+    for name in sso.exempt or ():
+        yield config_items.SSO_EXEMPTION, (name.lower(),), None
+    if sso.require is not None:
+        with steps.naming_errors(config_items.SSO_REQUIREMENT, ()):
+            duration = requirement.parse(sso.require)
+        yield config_items.SSO_REQUIREMENT, (), requirement.format_duration(duration)
     for name, upstream in (file.upstreams or {}).items():
         yield UPSTREAM, (name,), config_items.to_builtins(upstream)
     for text in file.sources or ():

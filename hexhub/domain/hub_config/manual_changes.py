@@ -47,6 +47,10 @@ def _items(row: AuditRecord) -> Iterator[tuple[str, Name]]:
             yield config_items.ALLOWED_NAME, (repository, name)
         case ["source", "add" | "remove"], {"url": url}:
             yield "source", (sources.parse(url).location,)
+        case ["sso", "require"], _:
+            yield config_items.SSO_REQUIREMENT, ()
+        case ["sso", "exempt" | "unexempt"], {"username": name}:
+            yield config_items.SSO_EXEMPTION, (name,)
         case ["notice", _], _:
             yield "notice", ()
         case _:

@@ -35,7 +35,9 @@ EXPORTED: Mapping[Stored, tuple[str, ...]] = {
     s.ReservedName: (),
     s.Retention: ("ran_at", "preconfigured"),
     s.Rule: (),
+    s.SsoExemption: (),
     "notice": (),
+    "sso_requirement": (),
 }
 """With the fields that a round trip does not preserve, besides `created_at` and `updated_at`."""
 
@@ -156,6 +158,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.Mail,
         s.SecretScan,
         s.SignInFailures,
+        s.SsoReminder,
         s.StagedResult,
         "first_release",
         "keys_told_until",
@@ -182,6 +185,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         "ownership_lost_until",
         "ownership_storage",
         "problem_alerts",
+        "sso_first_period",
         "sso_providers",
         "stale_at",
         "storage_locations",

@@ -13,10 +13,17 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import sessions, users
+from hexhub.domain.accounts import sessions, sso_confirmation, users
 from hexhub.domain.core import audit, cluster_version, suspension_state
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.sso import group_roles, managed_accounts, providers, rechecks, removed_groups
+from hexhub.domain.sso import (
+    group_roles,
+    managed_accounts,
+    providers,
+    rechecks,
+    removed_groups,
+    requirement,
+)
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
 
@@ -66,6 +73,10 @@ def link(
     former = of_user(tx, username)
     if former and former.issuer in providers.urls(tx, issuer) and former.subject != subject:
         raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
+    is_blocked = sso_confirmation.is_blocked(tx, username, now)
+    if is_blocked and other is None and sso_confirmation.current_link(tx, username):
+        # The link has an earlier issuer URL, and `sso move` has not run.
+        raise Invalid({"identity": "is linked to another SSO identity: contact an administrator"})
     if former is not None:
         tx.delete(former)
         if former.issuer not in providers.urls(tx, issuer):
@@ -127,6 +138,7 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
     group_roles.apply(tx, username, (), group_roles.OIDC, now)
     managed_accounts.forget_sso_address(tx, username, now)
     _audit(tx, origin, "identity.unlink", row, now)
+    requirement.warn_of_blocked(tx, now, username)
     return row
 
 

@@ -12,14 +12,13 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, settings
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.sso_issuers import REPLACED, SETTING, load
+from hexhub.domain.sso import requirement
 from hexhub.errors import Invalid, Unavailable
 from hexhub.schema import Setting
 
-SETTING = "sso_providers"
-REPLACED = ""
-"""The provider ID of a URL whose users are not those of any later provider."""
 ADVICE = (
     "If the provider only moved, run `hexhub sso move`. "
     "If it was replaced by another one, run `hexhub sso move --new-provider`"
@@ -33,20 +32,14 @@ class IssuerChanged(Unavailable):
         super().__init__(f"This user belongs to the earlier issuer {earlier}. {ADVICE}.")
 
 
-def _load(view: View) -> dict[str, str]:
-    """Map each URL to the ID of its provider, which is one of that provider's URLs."""
-    stored = settings.get(view, SETTING)
-    return msgspec.json.decode(stored, type=dict[str, str]) if stored else {}
-
-
 def _store(tx: Transaction, known: dict[str, str]) -> None:
-    if known != _load(tx):
+    if known != load(tx):
         tx.put(Setting(name=SETTING, value=msgspec.json.encode(known)))
 
 
 def urls(view: View, issuer: str) -> list[str]:
     """Return every URL of the provider at `issuer`, starting with that one."""
-    known = _load(view)
+    known = load(view)
     own = known.get(issuer) or issuer
     return [issuer, *(url for url, id in known.items() if id == own and url != issuer)]
 
@@ -54,28 +47,28 @@ def urls(view: View, issuer: str) -> list[str]:
 def undecided(view: View, issuer: str) -> list[str]:
     """Return the earlier URLs for which no operator has stated whether they are this provider's."""
     own = urls(view, issuer)
-    return [url for url, id in _load(view).items() if id != REPLACED and url not in own]
+    return [url for url, id in load(view).items() if id != REPLACED and url not in own]
 
 
 def replaced(view: View, issuer: str) -> list[str]:
     """Return the URLs of the providers that an operator declared to be different ones."""
-    return [url for url, id in _load(view).items() if id == REPLACED and url != issuer]
+    return [url for url, id in load(view).items() if id == REPLACED and url != issuer]
 
 
 def succeeds(view: View, issuer: str, earlier: str) -> bool:
     """Whether the provider at `earlier` was replaced, and the one at `issuer` was not."""
-    known = _load(view)
+    known = load(view)
     return known.get(earlier) == REPLACED and known.get(issuer) != REPLACED
 
 
 def unknown(view: View, issuers: Iterable[str]) -> list[str]:
     """Return the URLs that were never registered."""
-    return sorted(set(issuers) - _load(view).keys())
+    return sorted(set(issuers) - load(view).keys())
 
 
 def register(tx: Transaction, *issuers: str) -> None:
     """Remember that accounts are matched under these URLs."""
-    _store(tx, _load(tx) | {url: url for url in unknown(tx, issuers)})
+    _store(tx, load(tx) | {url: url for url in unknown(tx, issuers)})
 
 
 def move(
@@ -86,7 +79,7 @@ def move(
     Returns those URLs. Raises Invalid (field `from`).
     """
     tx.mark_revocation()
-    known = _load(tx)
+    known = load(tx)
     chosen = [earlier] if earlier else undecided(tx, issuer)
     if earlier and (earlier not in known or earlier == issuer):
         others = ", ".join(url for url in known if url != issuer) or "none"
@@ -102,4 +95,6 @@ def move(
     if chosen:
         params: audit.Params = {"issuer": issuer, "from": chosen, "new_provider": not same}
         audit.record(tx, origin, "sso.move", params, now)
+        if not same:
+            requirement.warn_of_blocked(tx, now)
     return chosen

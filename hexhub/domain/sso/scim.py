@@ -7,10 +7,10 @@ establish a match. An address only suspends (`address_matches`).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
-from itertools import chain, islice
+from itertools import islice
 from typing import Literal, TypeAlias, TypeVar
 
 import msgspec
@@ -290,21 +290,45 @@ def _apply_to_address_match(
     for user in suspended_by_address(tx, issuer, row) if on else ():
         _set_active(tx, origin, user.username, True, now, sources)
         address_matches.assign(tx, row.id, user.username, is_exact=False)
-    match = None if on else address_matches.account_of(tx, row)
-    if match is not None and not _has_exact_match(tx, issuer, row, match):
+    if on:
+        return
+    match, is_suspended = decide_address_match(tx, issuer, row, active_claims(tx, issuer))
+    if match and is_suspended:
         _set_active(tx, origin, match.username, False, now, sources)
+    elif match:
+        withheld = sorted({*match.deprovisioned_by, sources[0]})
+        tx.put(msgspec.structs.replace(match, deprovisioned_by=tuple(withheld)))
 
 
-def _has_exact_match(view: View, issuer: str, leaving: ScimUser, user: User) -> bool:
-    """Every sign-in records a claim, and its digest does not lead to a SCIM user without a scan."""
+def decide_address_match(
+    view: View, issuer: str, row: ScimUser, active: Iterable[str]
+) -> tuple[User | None, bool]:
+    """Return the account that a deactivation reaches by address, and whether it is suspended.
+
+    An address is too little evidence to suspend the last administrator. `active` is the result of
+    `active_claims`, which a report computes once.
+    """
+    match = address_matches.account_of(view, row)
+    if match is None or _has_exact_match(view, issuer, row, match, active):
+        return None, False
+    return match, not users.is_last_administrator(view, match)
+
+
+def active_claims(view: View, issuer: str) -> Iterator[str]:
+    """Yield the claims of all active SCIM users. A claim's digest does not lead to its user."""
+    urls = providers.urls(view, issuer)
+    for row in view.scan(ScimUser):
+        yield from _claims(urls, row) if row.is_active else ()
+
+
+def _has_exact_match(
+    view: View, issuer: str, leaving: ScimUser, user: User, active: Iterable[str]
+) -> bool:
     claims = {each.claim for each in view.find(ScimAccount, "user", user.username)}
     urls = providers.urls(view, issuer)
     # A new directory may delete the users of a replaced one, although they have not left.
     own = _claims([*urls, *providers.replaced(view, issuer)], leaving)
-    active = (row for row in (view.scan(ScimUser) if claims else ()) if row.is_active)
-    return any(
-        not claims.isdisjoint(each) for each in chain([own], (_claims(urls, r) for r in active))
-    )
+    return bool(claims) and not (claims.isdisjoint(own) and claims.isdisjoint(active))
 
 
 def needs_migration(view: View, issuer: str, row: ScimUser) -> bool:
@@ -432,9 +456,6 @@ def _set_active(
             )
         for source in sources:
             suspension.lift(tx, origin, username, source, now)
-    elif sources[0] != suspension_state.SCIM and users.is_last_administrator(tx, user):
-        # An address is too little evidence to lock everyone out. `sso_status` reports this.
-        tx.put(msgspec.structs.replace(user, deprovisioned_by=(*sorted({*withheld, sources[0]}),)))
     else:
         suspension.add(tx, origin, username, sources[0], now)
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import address_matches, users
+from hexhub.domain.accounts import address_matches, sso_confirmation, users
 from hexhub.domain.core import encryption, scim_token
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
 from hexhub.domain.sso import (
@@ -21,7 +21,8 @@ from hexhub.domain.sso import (
     unattributed_groups,
 )
 from hexhub.domain.sso.rechecks import awaits_takeover
-from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
+from hexhub.domain.sso.requirement import OFF, format_duration, has_credentials, personal_keys
+from hexhub.schema import Identity, ScimAccount, ScimUser, SsoExemption, User, UserGroups
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +31,15 @@ class Entry:
 
     name: str
     reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class UnconfirmedAccount(Entry):
+    """An account that the SSO requirement blocks, or would block, unless its user signs in."""
+
+    keys: list[str]
+    blocked_at: datetime | None
+    is_blocked: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +60,12 @@ class Status:
     suspended_deleted_accounts: list[Entry] = field(default_factory=list)
     address_conflicts: list[Entry] = field(default_factory=list)
     """SCIM users whose deactivation would miss the account that has their address."""
+    unmanaged_accounts: list[Entry] = field(default_factory=list)
+    """Active accounts whose access neither SCIM, a re-check nor the SSO requirement would end."""
+    exempt_accounts: list[Entry] = field(default_factory=list)
+    unconfirmed_accounts: list[UnconfirmedAccount] = field(default_factory=list)
+    requirement: str = OFF
+    requirement_problem: str | None = None
 
 
 def status(
@@ -65,21 +81,94 @@ def status(
 
     This reads whole tables, so call it on a thread.
     """
-    found = (
-        _unchecked(view, issuer, root, now) if rechecks else (),
-        _unmatched(view, issuer),
-        (*_detached(view), *_overridden(view, issuer), *_stale(view, issuer)),
-        _restricted(view, required_group),
-        [Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)],
-        _unattributed(view, issuer),
-        *_uncontrolled(view, issuer),
-        [
+    exact, by_address = _scim_control(view, issuer)
+    uncontrolled, administrators = _uncontrolled(view, issuer, exact, by_address)
+    unchecked = _by_name(_unchecked(view, issuer, root, now)) if rechecks else []
+    unrenewed = dict(_unrenewed(view, unchecked if rechecks else None))
+    # Users with a failing re-check have their own list.
+    covered = {*exact, *by_address, *(each.name for each in unchecked)}
+    unmanaged = () if sso_confirmation.duration(view) else unrenewed.keys() - covered
+    return replace(
+        _requirement_status(view, unrenewed, now),
+        unchecked_users=unchecked,
+        unmatched_scim_users=_by_name(_unmatched(view, issuer)),
+        detached_accounts=_by_name(
+            (*_detached(view), *_overridden(view, issuer), *_stale(view, issuer))
+        ),
+        restricted_accounts=_by_name(_restricted(view, required_group)),
+        earlier_issuers=_by_name(
+            Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)
+        ),
+        unattributed_groups=_by_name(_unattributed(view, issuer)),
+        uncontrolled_accounts=_by_name(uncontrolled),
+        deprovisioned_administrators=_by_name(administrators),
+        suspended_deleted_accounts=_by_name(
             Entry(row.username, f"suspended by {' and '.join(row.suspended_by)}")
             for row in deleted_accounts.list_suspended(view)
-        ],
-        _conflicts(view, issuer),
+        ),
+        address_conflicts=_by_name(_conflicts(view, issuer, by_address)),
+        unmanaged_accounts=_by_name(Entry(name, unrenewed[name]) for name in unmanaged),
     )
-    return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
+
+
+def status_without_provider(view: View, now: datetime) -> Status:
+    """Report the SSO requirement, which also applies on a node without SSO settings."""
+    unrenewed = dict(_unrenewed(view, None)) if sso_confirmation.duration(view) else {}
+    return _requirement_status(view, unrenewed, now)
+
+
+def _by_name(entries: Iterable[Entry]) -> list[Entry]:
+    return sorted(entries, key=lambda entry: entry.name)
+
+
+def _unrenewed(view: View, unchecked: list[Entry] | None) -> Iterator[tuple[str, str]]:
+    """Yield the accounts that no re-check confirms, and why. `unchecked` is None without re-checks."""
+    obstacles = {each.name: each.reason for each in unchecked or ()}
+    for user in view.scan(User):
+        if user.disabled or view.get(SsoExemption, name := user.username):
+            continue
+        if sso_confirmation.current_link(view, name) is None:
+            yield name, "not linked to SSO"
+        elif unchecked is None or name in obstacles:
+            yield name, obstacles.get(name, "re-checks are off")
+
+
+def _requirement_status(view: View, unrenewed: dict[str, str], now: datetime) -> Status:
+    duration, unconfirmed = sso_confirmation.duration(view), []
+    for user in view.scan(User) if duration or unrenewed else ():
+        is_blocked = sso_confirmation.is_blocked(view, name := user.username, now)
+        if (is_blocked or name in unrenewed) and has_credentials(view, user, now):
+            reason = unrenewed.get(name, "its re-check is overdue")
+            keys, deadline = personal_keys(view, name, now), sso_confirmation.deadline(view, name)
+            unconfirmed.append(UnconfirmedAccount(name, reason, keys, deadline, is_blocked))
+    exempt = [
+        Entry(
+            row.username,
+            f"exempt since {row.created_at:%Y-%m-%d}"
+            if view.get(User, row.username)
+            else "has no account",
+        )
+        for row in view.scan(SsoExemption)
+    ]
+    return Status(
+        [],
+        [],
+        [],
+        exempt_accounts=exempt,
+        unconfirmed_accounts=unconfirmed,
+        requirement=format_duration(duration),
+    )
+
+
+def _scim_control(view: View, issuer: str) -> tuple[set[str], dict[str, ScimUser]]:
+    """Return the accounts that a deactivation suspends by their claim, and by a recorded address."""
+    urls, rows = providers.urls(view, issuer), list(view.scan(ScimUser))
+    active, by_address = set(scim.active_claims(view, issuer)), {}
+    for row in rows:
+        match, is_suspended = scim.decide_address_match(view, issuer, row, active)
+        if match and is_suspended and row.is_active:
+            by_address[match.username] = row
+    return {each.username for row in rows for each in scim.matches(view, urls, row)}, by_address
 
 
 def _is_active(view: View, username: str) -> bool:
@@ -137,7 +226,7 @@ def _other_login(view: View, leaver: ScimUser) -> ScimUser | None:
     return next((each for each in active if each.created_at <= leaver.updated_at), None)
 
 
-def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
+def _conflicts(view: View, issuer: str, suspended_by: dict[str, ScimUser]) -> Iterator[Entry]:
     rows, urls = list(view.scan(ScimUser)), providers.urls(view, issuer)
     exact = {each.username for row in rows for each in scim.matches(view, urls, row)}
     counts = Counter(row.address_match for row in rows if row.is_active)
@@ -151,7 +240,8 @@ def _conflicts(view: View, issuer: str) -> Iterator[Entry]:
         if match and match.username != name and (row.is_active or owner is None):
             yield Entry(row.user_name, f"matches {match.username}, but {name} now has its address")
         elif row.is_active and row.address_match == name and counts[name] > 1:
-            yield Entry(row.user_name, f"{name} also matches another user, and either suspends it")
+            effect = ", and either suspends it" if name in suspended_by else ""
+            yield Entry(row.user_name, f"{name} also matches another user{effect}")
         elif owner and owner.id != row.id and not match:
             # After a deactivation, the account may be this leaver's, unless the logins rule that out.
             is_owners = address_matches.is_login_of(owner, holder)
@@ -179,11 +269,12 @@ def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
     return f"{reason}, and its username or email is taken or invalid" if row.external_id else reason
 
 
-def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
+def _uncontrolled(
+    view: View, issuer: str, controlled: set[str], suspended_by: dict[str, ScimUser]
+) -> tuple[list[Entry], list[Entry]]:
     """Return the active accounts without a SCIM user, and the spared administrators among them."""
-    urls, rows = providers.urls(view, issuer), list(view.scan(ScimUser))
+    rows = list(view.scan(ScimUser))
     uses_scim = bool(rows) or scim_token.current(view) is not None
-    controlled = {each.username for row in rows for each in scim.matches(view, urls, row)}
     by_address = {
         holder.username: row
         for row in sorted(rows, key=lambda row: row.is_active)  # an active user takes precedence
@@ -205,8 +296,12 @@ def _uncontrolled(view: View, issuer: str) -> tuple[list[Entry], list[Entry]]:
             reason = f"has the email address of the deactivated SCIM user {row.user_name}"
         elif scim.matches(view, providers.replaced(view, issuer), row):
             reason = "its SCIM user belongs to a replaced provider"
+        elif match := suspended_by.get(user.username):
+            reason = f"not linked, but deactivating the SCIM user {match.user_name} suspends it"
         else:
-            reason = f"not linked, but deactivating the SCIM user {row.user_name} suspends it"
+            reason = (
+                f"has the email address of the SCIM user {row.user_name}, who does not control it"
+            )
         accounts.append(Entry(user.username, reason))
     return accounts if uses_scim else [], administrators
 

@@ -193,6 +193,16 @@ class Notice(Part, kw_only=True):
     level: Level | None = None
 
 
+class Sso(Part, kw_only=True):
+    """`require` is how recently the provider must have confirmed an account, such as 30d, or off.
+
+    `exempt` lists the usernames that need no confirmation.
+    """
+
+    require: str | None = None
+    exempt: list[str] | None = None
+
+
 class HubFile(Part, kw_only=True):
     """The hub configuration.
 
@@ -205,6 +215,7 @@ class HubFile(Part, kw_only=True):
     issuers: dict[str, Issuer] | None = None
     removed_issuers: list[str] | None = None
     groups: dict[str, list[str]] | None = None
+    sso: Sso | None = None
     publishers: dict[str, list[Publisher]] | None = None
     rules: list[str | Rule] | None = None
     quota: Quota | None = None

@@ -41,6 +41,7 @@ from hexhub.tasks import (
     replaced_archives,
     retention,
     sso_group_roles,
+    sso_reminders,
     table_integrity,
 )
 from hexhub.tasks.advisory_feed import AdvisoryFeed
@@ -90,6 +91,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.sender.cleanup_task()
     yield outbound_tasks.rechecks_task(hub)
     yield sso_group_roles.task(store, hub.auth.sso, now)
+    yield sso_reminders.task(store, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(
         hub.node, lambda: hub.lock_check, hub.clock, hub.upstreams.uncheckable_files

@@ -16,7 +16,7 @@ from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, setup_keys, tokens
 from hexhub.domain.auth.device_codes import Codes
 from hexhub.domain.auth.tokens import IssuedTokens
-from hexhub.errors import OauthRefused, Unauthenticated
+from hexhub.errors import OauthRefused, SsoRequired, Unauthenticated
 from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.formats.crypto import sealed
 from hexhub.http import auth, responses
@@ -44,6 +44,9 @@ def _oauth(handler: Handler) -> Handler:
             return await handler(call)
         except OauthRefused as error:
             return error_response(call, error)
+        except SsoRequired as error:
+            _, message = responses.describe(call, error)
+            return error_response(call, OauthRefused("access_denied", str(message)))
 
     return wrapper
 
@@ -250,7 +253,7 @@ GRANTS: dict[str, Grant] = {
 
 @routes.post("/oauth/revoke", allow=access.OPEN)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a token pair or a setup key. Always returns an empty 200, as OAuth requires."""
+    """Revoke a token pair or a setup key. An invalid one also returns 200, as OAuth requires."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
     if presented is not None and client_id == oauth_clients.SETUP.client_id:
         with suppress(Unauthenticated):

@@ -17,10 +17,11 @@ from datetime import timedelta
 from typing import TypeAlias
 
 from hexhub.derived import invalidation
-from hexhub.domain.accounts import permissions, sessions, users, viewers
+from hexhub.domain.accounts import permissions, sessions, sso_confirmation, users, viewers
 from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.auth import principals
 from hexhub.domain.core.actors import NOBODY, Actor
-from hexhub.errors import NotFound, Unauthenticated
+from hexhub.errors import NotFound, SsoRequired, Unauthenticated
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
@@ -94,9 +95,9 @@ def token_actor(call: Call, place: DocsTarget, text: str) -> Actor:
     with call.hub.store.view() as view:
         try:
             user = users.find(view, session.owner.partition(":")[2])
-        except NotFound:
+            return NOBODY if user.disabled else principals.of_user(view, user, call.now)
+        except (NotFound, SsoRequired):
             return NOBODY
-    return NOBODY if user.disabled else Actor(user=user)
 
 
 def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
@@ -109,13 +110,15 @@ def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
         return None
     username = session.owner.partition(":")[2]
     expiry = int(text.removeprefix(TOKEN_MARK).partition(".")[0][:12], 16)
+    with call.hub.store.view() as view:
+        end = min(filter(None, (session.expires_at, sso_confirmation.deadline(view, username))))
     return CacheTerms(
         stamp=call.hub.topics.stamp(
             (place.repository, place.name),
             invalidation.row_slot(Session, session.id),
             invalidation.row_slot(Membership, place.repository, username),
         ),
-        until=min(expiry, session.expires_at.timestamp(), call.now.timestamp() + auth.GRANT_TTL_S),
+        until=min(expiry, end.timestamp(), call.now.timestamp() + auth.GRANT_TTL_S),
         actor=username,
     )
 

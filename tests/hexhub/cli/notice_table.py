@@ -121,6 +121,12 @@ async def administer_through_ops(via):
     await sso_group_roles.apply(hub.store, "mara", ["ops", "platform"], OIDC, hub.now())
 
 
+async def end_first_sso_period(via):
+    for line in ("sso exempt mara", "sso exempt vera", "sso require 2h", "sso require off"):
+        await via.socket(line)
+    via.hub.clock.advance(2 * 3600)
+
+
 async def enlarge_core(via):
     await via.hub.hub.store.transact(
         lambda tx: tx.put(replace(tx.get(Release, "acme", "core", "1.0.0"), size=1 << 20))
@@ -340,6 +346,18 @@ ROWS = [
             ("file_api", {"groups": None}),
         ],
         given=[administer_through_ops],
+    ),
+    Row(
+        Kind.SSO_LOCKOUT,
+        "warning: With this change, these accounts are blocked until they sign in with SSO: olaf. "
+        "To list their keys, run: hexhub sso status",
+        [
+            run("sso require 30d"),
+            ("admin_api", "POST /sso/require", {"duration": "30d"}),
+            ("confirmed_form", "/admin/sso/require", {"duration": "30d"}),
+            *files({"sso": {"require": "30d"}}, plan=True),
+        ],
+        given=[end_first_sso_period],
     ),
     Row(
         Kind.LAST_PUBLISHER,

@@ -210,6 +210,8 @@ WRITE = (
     "POST /signing-keys/rotate",
     "POST /sso/groups",
     "POST /sso/groups/remove",
+    "POST /sso/require",
+    "POST /sso/exempt",
     "POST /sso/move",
     "POST /sso/prune",
     "POST /sso/scim-token",

@@ -782,6 +782,9 @@ ADMINISTRATION = {
     "POST /keys/revoke": expect(OPERATOR, found=False),
     "GET /sso": expect(OPERATOR),
     "POST /sso/groups": expect(OPERATOR),
+    "POST /sso/require": expect(OPERATOR),
+    "POST /sso/exempt": expect(OPERATOR),
+    "POST /sso/exempt/remove": expect(OPERATOR, found=False),
     "POST /sso/groups/remove": expect(
         OPERATOR, fields={"group": "nobody", "right": "admin"}, found=False
     ),

@@ -5,9 +5,17 @@ from __future__ import annotations
 from dataclasses import asdict
 
 from hexhub.derived import table_scans
+from hexhub.domain.accounts import sso_confirmation
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import NoticeKind
-from hexhub.domain.sso import group_roles, identities, providers, stale_access, unattributed_groups
+from hexhub.domain.sso import (
+    group_roles,
+    identities,
+    providers,
+    requirement,
+    stale_access,
+    unattributed_groups,
+)
 from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
@@ -18,7 +26,7 @@ from hexhub.schema import GroupMapping
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.accounts import sso_status
+from hexhub.sites.shared.accounts import sso_requirement, sso_status
 from hexhub.tasks.sso_group_roles import (
     BATCH_SIZE,
     NEXT,
@@ -53,11 +61,40 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     uncontrolled_accounts: [{name: str, reason: str}],
     deprovisioned_administrators: [{name: str, reason: str}],
     address_conflicts: [{name: str, reason: str}],
+    unmanaged_accounts: [{name: str, reason: str}], exempt_accounts: [{name: str, reason: str}],
+    unconfirmed_accounts: [{name: str, reason: str, keys: [str], blocked_at: time|null,
+    is_blocked: bool}], requirement: str, requirement_problem: str|null,
     suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
 async def status(hub: Hub) -> object:
     """List the users whom re-checks or SCIM would fail to deprovision."""
     return asdict(await sso_status.load(hub))
+
+
+@routes.post("/sso/require", allow=WRITE)
+@Spec(returns="{requirement: str, enforced_from: time|null}")
+async def require(call: Call, *, duration: str) -> object:
+    """Block personal credentials without an SSO confirmation within `duration`, or turn that `off`.
+
+    `enforced_from` is the end of the first period, while it lasts.
+    """
+    wanted = sso_requirement.parse(call.hub, duration)
+    await call.hub.store.transact(requirement.put, operator_origin(call), wanted, call.now)
+    with call.hub.store.view() as view:
+        first = sso_confirmation.first_period(view)
+    return {
+        "requirement": requirement.format_duration(wanted),
+        "enforced_from": first.end if wanted and first and call.now < first.end else None,
+    }
+
+
+@routes.post("/sso/exempt", allow=WRITE)
+@Spec(returns="{username: str, exempt: bool}")
+async def exempt(call: Call, *, username: str, remove: bool) -> object:
+    """Exempt an account from the SSO requirement, or `remove` its exemption."""
+    change = requirement.remove_exemption if remove else requirement.exempt_account
+    await call.hub.store.transact(change, operator_origin(call), username.lower(), call.now)
+    return {"username": username.lower(), "exempt": not remove}
 
 
 @routes.post("/sso/move", allow=WRITE)

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hexhub.derived import table_scans
-from hexhub.domain.sso import sso_status
+from hexhub.domain.sso import requirement, sso_status
 from hexhub.domain.sso.sso_status import Status
 from hexhub.hub import Hub
+from hexhub.sites.shared.accounts import sso_requirement
 
 
 async def load(hub: Hub) -> Status:
     """Report the users whom SSO re-checks or SCIM would fail to deprovision.
 
-    The report is built off the event loop. It is empty without SSO.
+    The report is built off the event loop.
     """
+    status = await _read(hub)
+    problem = sso_requirement.find_problem(hub, requirement.parse(status.requirement))
+    return replace(status, requirement_problem=problem)
+
+
+async def _read(hub: Hub) -> Status:
     settings = hub.auth.sso.settings
     if settings is None:
-        return Status([], [], [])
-
+        return await table_scans.read_in_thread(
+            hub.store, sso_status.status_without_provider, hub.now()
+        )
     return await table_scans.read_in_thread(
         hub.store,
         sso_status.status,

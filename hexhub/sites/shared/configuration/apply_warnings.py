@@ -14,12 +14,14 @@ from hexhub.domain.accounts import managed_members, memberships, viewers
 from hexhub.domain.catalog.typed_packages import SPELLING_SEARCHES_MAX, Intent, PackageResolver
 from hexhub.domain.core.typed_names import Match, similar
 from hexhub.domain.hub_config import member_entries
-from hexhub.domain.hub_config.config_items import Name
+from hexhub.domain.hub_config.config_items import SSO_EXEMPTION, SSO_REQUIREMENT, Name
 from hexhub.domain.hub_config.steps import Change
 from hexhub.domain.rules import release_rules
+from hexhub.domain.sso import requirement
 from hexhub.formats.configuration import group_advice
 from hexhub.hub import Hub
 from hexhub.schema import GroupRole, Rule, User
+from hexhub.sites.shared.accounts import sso_requirement
 from hexhub.sites.shared.configuration import rule_effects
 
 
@@ -41,6 +43,7 @@ async def add_warnings(
     found |= await table_scans.read_in_thread(hub.store, _review_packages, changes)
     unproven = () if hub.confirm_addresses else members
     found |= await table_scans.read_in_thread(hub.store, _review_members, changes, unproven)
+    found |= await table_scans.read_in_thread(hub.store, _review_sso, hub, changes)
     for at, match in found.items():
         changes[at] = replace(
             changes[at], suggestions=tuple(match.suggestions), warnings=tuple(match.warnings)
@@ -76,6 +79,20 @@ def _review_packages(view: View, changes: list[Change]) -> dict[int, Match]:
         if not known.matched:
             problem = f"{repository}/{name} is not published, so its settings have no effect yet"
             found[at].warn(problem, known.suggestions)
+    return found
+
+
+def _review_sso(view: View, hub: Hub, changes: list[Change]) -> dict[int, Match]:
+    found: dict[int, Match] = defaultdict(Match)
+    for at, change in enumerate(changes):
+        if change.sign == "-":
+            continue
+        if change.kind == SSO_EXEMPTION and view.get(User, *change.name) is None:
+            found[at].warn(f"{change.name[0]} has no account, so the exemption has no effect yet")
+        elif change.kind == SSO_REQUIREMENT and (
+            problem := sso_requirement.find_problem(hub, requirement.parse(change.after))
+        ):
+            found[at].warn(problem)
     return found
 
 

@@ -13,13 +13,13 @@ from aiohttp.web import Response, StreamResponse
 from cluster import View
 from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
-from hexhub.domain.sso import group_roles, groups_claim, identities, scim
-from hexhub.errors import Invalid
+from hexhub.domain.sso import group_roles, groups_claim, identities, requirement, scim
+from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, SignInResult
 from hexhub.schema import Organization, User
-from hexhub.sites.shared.accounts import sso_status
+from hexhub.sites.shared.accounts import sso_requirement, sso_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -144,6 +144,38 @@ async def remove_mapping(call: Call) -> StreamResponse:
     group = form_text(call, "group")
     removed = await lockouts.transact(call, group_roles.remove, call.origin, group, given, call.now)
     await apply_removal(store, removed, call.now)
+    return pages.redirect(ADDRESS)
+
+
+@routes.post("/sso/require", allow=pipeline.WRITE_ACCESS)
+async def set_requirement(call: Call) -> StreamResponse:
+    """Set the SSO requirement's duration, or turn it off."""
+    try:
+        duration = sso_requirement.parse(call.hub, form_text(call, "duration"))
+    except Invalid as error:
+        errors = form_errors.field_messages(error.errors)
+        return _page(call, status=422, gaps=await sso_status.load(call.hub), errors=errors)
+    await lockouts.transact(call, requirement.put, call.origin, duration, call.now)
+    return pages.redirect(ADDRESS)
+
+
+@routes.post("/sso/exempt", allow=pipeline.WRITE_ACCESS)
+async def add_exemption(call: Call) -> StreamResponse:
+    """Exempt an account from the SSO requirement."""
+    username = form_text(call, "username")
+    try:
+        await call.hub.store.transact(requirement.exempt_account, call.origin, username, call.now)
+    except NotFound:
+        errors = {"username": "does not belong to an account"}
+        return _page(call, status=422, gaps=await sso_status.load(call.hub), errors=errors)
+    return pages.redirect(ADDRESS)
+
+
+@routes.post("/sso/exempt/remove", allow=pipeline.WRITE_ACCESS)
+async def remove_exemption(call: Call) -> StreamResponse:
+    """Apply the SSO requirement to an account again."""
+    username = form_text(call, "username")
+    await lockouts.transact(call, requirement.remove_exemption, call.origin, username, call.now)
     return pages.redirect(ADDRESS)
 
 

@@ -11,11 +11,13 @@ import hmac
 import secrets
 
 from aiohttp.web import StreamResponse
+from msgspec.structs import replace
 
 from cluster import NoLeader
 from hexhub.domain.accounts import sessions
+from hexhub.domain.auth import principals
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import Forbidden
+from hexhub.errors import Forbidden, SsoRequired
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Access
@@ -24,6 +26,8 @@ from hexhub.schema import Session
 
 ANYONE = Access("anyone")
 FILES = frozenset({"/assets/{file}", "/favicon.ico"})
+LINKING_ROUTES = ("/login", "/logout", "/password/new")
+"""The prefixes of the routes that accept a blocked account's session. Elsewhere it is anonymous."""
 SECRET_LENGTH_MAX = 128
 RETURN_LENGTH_MAX = 2048
 CSRF_FAILED = (
@@ -59,12 +63,20 @@ async def authenticate_session(call: Call) -> None:
     await auth.sync_permissions(call)
     with call.hub.store.view() as view:
         found = sessions.by_cookie(view, call.hub.secret_hash(secret), call.now)
-    if found is None:
-        if call.unconfirmed:
-            raise NoLeader("this node cannot verify the session")
-        return
-    call.session, user = found
-    call.visitor, call.actor = secret, Actor(user=user)
+        if found is None:
+            if call.unconfirmed:
+                raise NoLeader("this node cannot verify the session")
+            return
+        (session, user), call.visitor = found, secret
+        try:
+            call.actor = principals.of_user(view, user, call.now)
+        except SsoRequired:
+            call.is_link_only = True
+            if not call.route.pattern.startswith(LINKING_ROUTES):
+                return
+            # An administrator's test sign-in would show the administration page.
+            call.actor = Actor(user=replace(user, admin=False))
+    call.session = session
     call.hub.counters.session_use(call.session.id, call.now, call.ip, call.user_agent)
 
 

@@ -62,6 +62,8 @@ def _is_exempt(call: Call) -> bool:
             return call.path["action"] == "resend" and call.hub.confirm_addresses
         case "/oauth/device/authorize" | "/oauth/authorize":
             return call.body.get("decision") == "deny"
+        case "/login/sso/link":
+            return call.is_link_only  # such a session cannot enroll first
         case pattern:
             return pattern in EXEMPT
 

@@ -316,7 +316,7 @@ async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) 
             return response
         return await handler(call)
     except (HubError, ClusterError) as problem:
-        status, message = responses.status_of(problem)
+        status, message = responses.describe(call, problem)
         if isinstance(problem, ClusterError) and call.route.pattern in stale_routes.NODE_STATE:
             # The session cannot be verified, so this has only what `/api/cluster/status` shows anyone.
             advice = "For the details, run “hexhub status” on a node."

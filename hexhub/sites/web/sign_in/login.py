@@ -8,7 +8,7 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
-from hexhub.domain.accounts import sessions, two_factor, users
+from hexhub.domain.accounts import sessions, sso_confirmation, two_factor, users
 from hexhub.domain.auth import keys
 from hexhub.domain.sso import identities
 from hexhub.errors import NotFound, TooManyRequests
@@ -53,6 +53,8 @@ def _landing(call: Call, username: str) -> str:
 @routes.get("/login", allow=ANYONE)
 async def show(call: Call) -> StreamResponse:
     """Show the sign-in form, or redirect if already signed in."""
+    if call.is_link_only:
+        return _form(call)
     if call.session is not None:
         return pages.redirect(return_paths.requested(call))
     return _form(call)
@@ -65,6 +67,17 @@ def _form(call: Call, error_message: str | None = None, status: int = 200) -> Re
 def form(call: Call, back: str, error_message: str | None = None, status: int = 200) -> Response:
     """Render the sign-in form. `back` is the return path and `error_message` is an error message."""
     provider = call.hub.auth.sso.settings
+    if call.is_link_only and call.actor.user is not None:
+        with call.hub.store.view() as view:
+            link = sso_confirmation.current_link(view, call.actor.user.username)
+        return pages.page(
+            "sign_in/sso_required.html",
+            status=status,
+            provider=provider,
+            back=back,
+            is_linked=link is not None,
+            error_message=error_message,
+        )
     template = "sign_in/login_sso.html" if provider else "sign_in/login.html"
     return pages.page(
         template if call.hub.password_sign_in else "sign_in/login_sso_only.html",
@@ -202,6 +215,9 @@ async def start_session(
 
     await call.hub.store.transact(begin)
     to = back or return_paths.requested(call)
+    with call.hub.store.view() as view:
+        if sso_confirmation.is_blocked(view, username, call.now) and not to.startswith("/login"):
+            to = return_paths.with_return("/login", to)
     response = pages.redirect(_landing(call, username) if to == HOME else to)
     browser_sessions.set_session_cookie(call, response, cookie)
     return response

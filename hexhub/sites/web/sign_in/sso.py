@@ -6,7 +6,7 @@ import hmac
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.accounts import sessions
+from hexhub.domain.accounts import sessions, sso_confirmation
 from hexhub.domain.sso import group_roles, identities, providers, scim
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -187,7 +187,9 @@ async def _reauthenticate(
         message = f"{name} did not ask you to reauthenticate. Use another method."
         cause = "the provider ignores prompt=login, or sends no auth_time"
         return _reject(call, pending, message, cause, 401, username=user.username)
-    if identity.lapsed_at is not None:
+    with call.hub.store.view() as view:
+        needs_confirmation = sso_confirmation.deadline(view, user.username) is not None
+    if identity.lapsed_at is not None or needs_confirmation:
         await record_sign_in(call, person, user.username)
     await call.hub.store.transact(confirm, session.id, call.now)
     return pages.redirect(pending.back)

@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction, View
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import pending_members, sessions
+from hexhub.domain.accounts import pending_members, sessions, sso_confirmation
 from hexhub.domain.core import encryption
 from hexhub.domain.sso import (
     deleted_accounts,
@@ -338,7 +338,9 @@ async def show(call: Call) -> StreamResponse:
 
 def _unlink_problem(call: Call) -> str | None:
     """The reason why the user cannot unlink their SSO identity, or None."""
-    if not call.hub.password_sign_in:
+    with call.hub.store.view() as view:
+        is_required = sso_confirmation.deadline(view, require_session(call)[0].username) is not None
+    if is_required or not call.hub.password_sign_in:
         return "Only an administrator can unlink this account, because SSO is required to sign in."
     if require_session(call)[0].password_hash is None:
         return "Set a password first, so that you can still sign in."

@@ -239,6 +239,10 @@ async def provision(probe):
         "/admin/sso/groups", {"group": "staff", "organization": "acme", "role": "read"}
     )
     await probe.post("/api/admin/sso/groups/remove", mapping)
+    for path in ("/api/admin/sso/exempt", "/admin/sso/exempt", "/admin/sso/exempt/remove"):
+        await probe.post(path, {"username": "hired"})
+    await probe.post("/api/admin/sso/require", {"duration": "30d"})
+    await probe.post("/admin/sso/require", {"duration": "off"})
     await probe.post("/api/admin/sso/move")
     await probe.post("/api/admin/sso/prune")
 

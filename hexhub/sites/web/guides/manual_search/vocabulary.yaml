@@ -410,6 +410,8 @@ topics:
   retention: >-
     delete old releases, clean up, prereleases, expire releases, restore release, save disk space,
     unused releases, undelete, deleted by accident
+  sso#require-sso-for-api-keys: >-
+    SSO requirement, recent SSO sign-in, periodic sign-in, exempt a bot from SSO
   sso#scim-provisioning: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
     automatic accounts, bulk create users
