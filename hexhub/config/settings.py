@@ -930,7 +930,7 @@ class Config:
         secret=True,
     )
     upstream_timeout: int = _setting(
-        v.duration("1ms", "10m", "ms"),
+        v.upstream_option("timeout"),
         30_000,
         "Upstream request timeout. Unless it is set, an archive that keeps arriving has 30 minutes",
         scope="node",
@@ -938,10 +938,15 @@ class Config:
         live=True,
     )
     upstream_retry_attempts: int = _setting(
-        v.number(0, 20), 3, "Retries after a failed request", scope="node", unit="tries", live=True
+        v.upstream_option("retry_attempts"),
+        3,
+        "Retries after a failed request",
+        scope="node",
+        unit="tries",
+        live=True,
     )
     upstream_retry_delay: int = _setting(
-        v.duration("0", "10m", "ms"),
+        v.upstream_option("retry_delay"),
         1000,
         "Delay before the first retry; doubles with each attempt",
         scope="node",
@@ -958,7 +963,7 @@ class Config:
         bare=False,
     )
     upstream_connections: int = _setting(
-        v.number(1, 64),
+        v.upstream_option("connections"),
         32,
         "Maximum number of connections to the upstream",
         scope="node",
@@ -985,7 +990,7 @@ class Config:
         live=True,
     )
     upstream_wait: int = _setting(
-        v.duration("0", "60s", "ms"),
+        v.upstream_option("wait"),
         2000,
         "How long to wait for the upstream before a stale copy is served",
         scope="node",

@@ -17,6 +17,7 @@ from hexhub.formats.configuration import mail_server, s3_url
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.rate_limits import RateLimits, parse as parse_rate_limits
 from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
+from hexhub.formats.configuration.upstream_options import OPTIONS
 from hexhub.formats.text.spelling import suggestion
 
 STARS = "********"
@@ -348,3 +349,9 @@ def members(value: str) -> tuple[str, ...]:
     if len(set(names)) != len(names):
         raise ValueError("must name each node once")
     return tuple(found)
+
+
+def upstream_option(name: str) -> Callable[[str], int]:
+    """Parser with the bounds of an overridable duration or count."""
+    option = OPTIONS[name]
+    return duration(option.low, option.high, "ms") if option.unit else number(*option.bounds)

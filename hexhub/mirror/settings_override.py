@@ -3,17 +3,25 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from cluster import Change
 from hexhub.domain.operations import mirror_settings
-from hexhub.domain.operations.mirror_settings import MIRROR, MirrorSettings
+from hexhub.domain.operations.mirror_settings import MIRROR
+from hexhub.formats.configuration.upstream_options import OPTIONS, MirrorSettings
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.schema import PUBLIC, MemberSettings, Setting
 
 if TYPE_CHECKING:
     from cluster import Store
     from hexhub.mirror.mirror import Mirror
+
+_FIELDS = {
+    name: (f"{name}_s", 1000) if option.unit == "ms" else (name, 1)
+    for name, option in OPTIONS.items()
+    if name != "quota"
+}
+"""Each option's field in `UpstreamSettings`, and the ratio of their units."""
 
 
 class SettingsOverride:
@@ -36,15 +44,11 @@ class SettingsOverride:
     @property
     def configured(self) -> MirrorSettings:
         """This node's own values."""
-        return MirrorSettings(
-            wait=round(self._settings.wait_s * 1000),
-            timeout=round(self._settings.timeout_s * 1000),
-            retry_attempts=self._settings.retry_attempts,
-            retry_delay=round(self._settings.retry_delay_s * 1000),
-            connections=self._settings.connections,
-            quota=self._quota,
-            complete=self._settings.complete,
-        )
+        own = {
+            name: round(getattr(self._settings, field) * ratio)
+            for name, (field, ratio) in _FIELDS.items()
+        }
+        return MirrorSettings(quota=self._quota, complete=self._settings.complete, **own)
 
     def attach(self, mirror: Mirror) -> None:
         """Apply the settings to a mirror, now and after each change."""
@@ -74,21 +78,18 @@ class SettingsOverride:
             complete = mirror_settings.is_complete(view, configured=self._settings.complete)
         configured = self._settings
         self.quota = self._quota if new.quota is None else new.quota
+        overrides: dict[str, Any] = {
+            field: value if ratio == 1 else value / ratio
+            for name, (field, ratio) in _FIELDS.items()
+            if (value := getattr(new, name)) is not None
+        }
         self.effective = replace(
             configured,
             complete=complete,
             offline=self.offline or new.paused,
             paused=new.paused and not self.offline,
-            wait_s=configured.wait_s if new.wait is None else new.wait / 1000,
-            timeout_s=configured.timeout_s if new.timeout is None else new.timeout / 1000,
             is_timeout_set=configured.is_timeout_set or new.timeout is not None,
-            retry_attempts=configured.retry_attempts
-            if new.retry_attempts is None
-            else new.retry_attempts,
-            retry_delay_s=configured.retry_delay_s
-            if new.retry_delay is None
-            else new.retry_delay / 1000,
-            connections=configured.connections if new.connections is None else new.connections,
+            **overrides,
         )
         for mirror in self._mirrors:
             mirror.quota.limit = self.quota
@@ -102,12 +103,8 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
     """Copy the values that can change at runtime. URLs and keys stay with their upstream."""
     return replace(
         settings,
-        wait_s=source.wait_s,
-        timeout_s=source.timeout_s,
+        **{field: getattr(source, field) for field, _ in _FIELDS.values()},
         is_timeout_set=source.is_timeout_set,
-        retry_attempts=source.retry_attempts,
-        retry_delay_s=source.retry_delay_s,
-        connections=source.connections,
         polling=source.polling,
         read_ahead=source.read_ahead,
         complete=source.complete and settings.name == PUBLIC,

@@ -15,41 +15,12 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, cluster_version, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
-from hexhub.formats.configuration.durations import describe_duration, parse_duration
-from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
+from hexhub.formats.configuration.upstream_options import OPTIONS, MirrorSettings
 from hexhub.schema import MemberSettings, Setting
 
 MIRROR = "mirror"
 COMPLETE_VARIABLE = "HEXHUB_MIRROR_COMPLETE"
 COMPLETE_RELEASE = "0.10.0"
-
-BOUNDS = {
-    "wait": (0, 60_000),
-    "timeout": (1, 600_000),
-    "retry_attempts": (0, 20),
-    "retry_delay": (0, 600_000),
-    "connections": (1, 64),
-    "quota": (0, 999_999_999_999),
-}
-"""Older members check the stored values against the same bounds when they change any of them."""
-DURATIONS = ("wait", "timeout", "retry_delay")
-
-
-class MirrorSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Overrides, where None means the node's own value. `paused` stops all upstream requests.
-
-    `wait`, `timeout`, `retry_delay` are milliseconds, `quota` bytes.
-    """
-
-    paused: bool = False
-    wait: int | None = None
-    timeout: int | None = None
-    retry_attempts: int | None = None
-    retry_delay: int | None = None
-    connections: int | None = None
-    quota: int | None = None
-    complete: bool | None = None
-
 
 NO_OVERRIDES = MirrorSettings()
 
@@ -87,46 +58,26 @@ def _is_configured_complete(view: View, *, configured: bool) -> bool:
     return configured or any(each and each.text == "true" for each in values)
 
 
-def describe_range(name: str) -> str:
-    """Return the values that a field of the form accepts."""
-    least, greatest = BOUNDS[name]
-    if name == "quota":
-        return f"a size up to {greatest >> 30}G, {describe_size()}"
-    if name in DURATIONS:
-        return f"{least:,} to {greatest:,} ms, {describe_duration('ms', bare='ms')}"
-    return f"{least:,} to {greatest:,}"
-
-
-def format_field(name: str, value: int | None) -> str:
-    """Return the text that `parse_form` reads as this value."""
-    if value is None:
-        return ""
-    return format_size(value) if name == "quota" else str(value)
-
-
 def parse_form(
     fields: Mapping[str, str], *, paused: bool, complete: bool | None = None
 ) -> MirrorSettings:
     """Parse the settings form. An empty field becomes None. Raises Invalid."""
     problems: dict[str, str | None] = {}
     values: dict[str, int | None] = {}
-    for name, (least, greatest) in BOUNDS.items():
-        text = fields.get(name, "")
-        if name in DURATIONS:
-            number = parse_duration(text, "ms", bare="ms")
-        else:
-            number = parse_size(text) if name == "quota" or text.isdigit() else None
+    for name, option in OPTIONS.items():
+        least, greatest = option.bounds
+        number = option.parse(text := fields.get(name, ""))
         fits = number is not None and least <= number <= greatest
         values[name] = number
-        problems[name] = None if not text or fits else f"must be {describe_range(name)}"
+        problems[name] = None if not text or fits else f"must be {option.describe_range()}"
     validation.check(problems)
     return MirrorSettings(paused=paused, complete=complete, **values)
 
 
 def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> None:
     """Store the overrides for all nodes. Raises Invalid for values out of range, and MemberTooOld."""
-    for name, (least, greatest) in BOUNDS.items():
-        value = getattr(new, name)
+    for name, option in OPTIONS.items():
+        value, (least, greatest) = getattr(new, name), option.bounds
         if value is not None and not least <= value <= greatest:
             raise Invalid({name: f"must be {least:,} to {greatest:,}"})
     old = current(tx)
@@ -137,7 +88,7 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     tx.put(Setting(name=MIRROR, value=msgspec.json.encode(new)))
     changed = {
         name: getattr(new, name)
-        for name in ("paused", "complete", *BOUNDS)
+        for name in ("paused", "complete", *OPTIONS)
         if getattr(new, name) != getattr(old, name)
     }
     summary = ", ".join(f"{name} {_describe_value(value)}" for name, value in changed.items())

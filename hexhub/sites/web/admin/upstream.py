@@ -8,6 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.operations import mirror_settings, mirror_transfers
 from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.formats.configuration.upstream_options import OPTIONS
 from hexhub.health import reports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -27,15 +28,6 @@ SITES: tuple[tuple[Site, str], ...] = (
     ("api", "API"),
     ("builds", "Hex and rebar3 installers"),
 )
-FIELDS = (
-    ("wait", "Timeout before serving stale data", "HEXHUB_UPSTREAM_WAIT"),
-    ("timeout", "Request timeout", "UPSTREAM_TIMEOUT"),
-    ("retry_attempts", "Retries", "UPSTREAM_RETRY_ATTEMPTS"),
-    ("retry_delay", "Delay before the first retry", "UPSTREAM_RETRY_DELAY"),
-    ("connections", "Maximum connections per node", "HEXHUB_UPSTREAM_CONNECTIONS"),
-    ("quota", "Maximum cache size (0 for unlimited)", "HEXHUB_MIRROR_QUOTA"),
-)
-"""The name and label of each setting, and the environment variable that it overrides."""
 COMPLETE_CHOICES = {"on": True, "off": False, "": None}
 FAILURES_MAX = 10
 RESULTS = {
@@ -64,32 +56,18 @@ async def _page(
     hub = call.hub
     with hub.store.view() as view:
         current = mirror_settings.current(view)
-    values = typed or {
-        name: mirror_settings.format_field(name, getattr(current, name))
-        for name in mirror_settings.BOUNDS
-    }
+    values = typed or {name: each.format(getattr(current, name)) for name, each in OPTIONS.items()}
     return pipeline.page(
         "upstream.html",
         status=status,
         upstream=state(hub),
         current=current,
-        fields=[
-            (
-                name,
-                label,
-                configured,
-                mirror_settings.format_field(
-                    name, getattr(hub.registry.settings_override.configured, name)
-                ),
-                values[name],
-            )
-            for name, label, configured in FIELDS
-        ],
-        describe_range=mirror_settings.describe_range,
+        options=OPTIONS,
+        values=values,
         errors=errors or {},
         trials=trials,
         failures=await _first_failures(hub),
-        is_configured_complete=hub.registry.settings_override.configured.complete,
+        configured=hub.registry.settings_override.configured,
         trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
 
@@ -155,7 +133,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
 @routes.post("/upstream", allow=pipeline.WRITE_ACCESS)
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
-    fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
+    fields = {name: form_text(call, name) for name in OPTIONS}
     selected = form_text(call, "complete")
     try:
         new = mirror_settings.parse_form(
