@@ -91,7 +91,7 @@ def _report_upstream(state: dict[str, Any]) -> Iterator[Finding]:
             "upstream", "bad", problem, "set HEXHUB_UPSTREAM_PUBLIC_KEY_FILE, and restart"
         )
     elif state.get("paused"):
-        fix = "resume it on /admin/upstream"
+        fix = "resume it on /admin/upstream, or with `hexhub mirror resume`"
         yield Finding("upstream", "note", "requests are paused", fix, cause="upstream_paused")
     elif state.get("circuit") != "closed":
         problem = "requests fail, so only cached files are served"

@@ -172,6 +172,8 @@ async def change_mirror(site: Site) -> None:
     )
     for enabled in (True, False):
         await site.operator("POST", "/mirror/complete", {"enabled": enabled})
+    for command in ("set connections 8", "unset connections", "pause", "resume"):
+        await site.command("mirror", *command.split())
     await site.form("/admin/upstream", {"wait": "2000"})
     await site.form("/admin/upstream/test", writes=False)
 

@@ -45,6 +45,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
         "mirroring.bundle_export",
         "mirroring.bundle_import",
         "mirroring.complete",
+        "mirroring.overrides",
         "mirroring.sources",
     ),
     "network": ("accounts.network",),

@@ -45,12 +45,7 @@ def set_complete(
 ) -> None:
     """Turn the complete mirror on or off. Off is an override only if a member's setting is on."""
     is_needed = enabled or _is_configured_complete(tx, configured=configured)
-    put(
-        tx,
-        origin,
-        msgspec.structs.replace(current(tx), complete=enabled if is_needed else None),
-        now,
-    )
+    change(tx, origin, "complete", enabled if is_needed else None, now)
 
 
 def _is_configured_complete(view: View, *, configured: bool) -> bool:
@@ -93,6 +88,11 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     }
     summary = ", ".join(f"{name} {_describe_value(value)}" for name, value in changed.items())
     audit.record(tx, origin, "mirror.settings", {"said": summary} | changed, now)
+
+
+def change(tx: Transaction, origin: Origin, name: str, value: int | None, now: datetime) -> None:
+    """Change one override, and retain the others."""
+    put(tx, origin, msgspec.structs.replace(current(tx), **{name: value}), now)
 
 
 def put_except_complete(

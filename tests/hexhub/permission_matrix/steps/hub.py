@@ -106,6 +106,8 @@ async def change_mirror(probe):
     for path in lists:
         await probe.get(path)
         await probe.get(f"/repo{path}")
+    await probe.post(f"{ADMIN}/mirror/settings", {"name": "connections", "value": "8"})
+    await probe.post(f"{ADMIN}/mirror/pause", {"resume": True})
     await probe.post(f"{ADMIN}/mirror/complete", {"enabled": True})
     await probe.post(f"{ADMIN}/mirror/lists", None)
     complete = probe.hub.hub.upstreams.mirror("hexpm").complete
