@@ -51,6 +51,7 @@ class Server:
     pids: Sequence[int]
     target: float | None = None
     idle_rate: float = 0.0
+    seconds: list[float] = field(default_factory=list)
     cpu_ms: list[float] = field(default_factory=list)
 
     def cpu_s(self) -> float:
@@ -62,10 +63,10 @@ class Server:
         return total
 
     def measure(self, projects: Sequence[Project], files: Mapping[str, bytes]) -> None:
-        """Install the projects simultaneously, and record the CPU time per file."""
+        """Install the projects simultaneously, and record the time and the CPU time per file."""
         before, began = self.cpu_s(), time.monotonic()
-        uvloop.run(self.install(projects, files))
-        while True:
+        self.seconds.append(uvloop.run(self.install(projects, files)))
+        while self.pids:
             recent = self.cpu_s()
             time.sleep(1)
             if self.cpu_s() - recent - self.idle_rate < SETTLED_S or time.monotonic() > began + 30:
@@ -73,8 +74,8 @@ class Server:
         used = self.cpu_s() - before - self.idle_rate * (time.monotonic() - began)
         self.cpu_ms.append(1000 * used / (2 * sum(map(len, projects))))
 
-    async def install(self, projects: Sequence[Project], files: Mapping[str, bytes]) -> None:
-        """Request every file of the projects. Raises ValueError for a wrong response."""
+    async def install(self, projects: Sequence[Project], files: Mapping[str, bytes]) -> float:
+        """Return the seconds until the last response. Raises ValueError for a wrong one."""
 
         async def fetch(session: ClientSession, url: str, paths: Iterator[str]) -> None:
             for path in paths:
@@ -89,7 +90,9 @@ class Server:
                     paths = map(pattern.format, project)
                     await asyncio.gather(*(fetch(session, url, paths) for url in urls))
 
+        began = time.monotonic()
         await asyncio.gather(*map(install_one, projects))
+        return time.monotonic() - began
 
 
 @contextmanager
@@ -132,16 +135,19 @@ def measure_idle(servers: Sequence[Server]) -> None:
         server.idle_rate = (server.cpu_s() - cpu) / IDLE_S
 
 
-def report(servers: Mapping[str, Server]) -> list[str]:
+def report(servers: Mapping[str, Server], direct: Server) -> list[str]:
     """Print the medians, and return the servers that missed their target."""
     rows, missed = [], []
     for label, each in servers.items():
         ratios = [a / b for a, b in zip(each.cpu_ms, servers[BARE].cpu_ms, strict=True)]
+        wait = median(a / b for a, b in zip(each.seconds, direct.seconds, strict=True))
         ratio = f"{median(ratios):.1f} ({min(ratios):.1f} to {max(ratios):.1f})"
-        rows.append((label, f"{median(each.cpu_ms):.2f}", ratio))
+        cpu = f"{median(each.cpu_ms):.2f}"
+        rows.append((label, cpu, ratio, f"{wait:.1f}"))
         if each.target and median(ratios) > each.target:
             missed.append(label)
-    tables.show(("server", "CPU ms per file", "times the bare proxy (range)"), rows)
+    head = ("CPU ms per file", "times the bare proxy (range)", "wait, times no mirror")
+    tables.show(("server", *head), rows)
     return missed
 
 
@@ -164,6 +170,7 @@ def main() -> None:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
         url = stack.enter_context(mock_upstream.serving(files, 0.05)).url
+        direct = Server([url], [])
         bare = stack.enter_context(bare_proxy.serving(url, key.public_key(), folder / "bare"))
         servers = {
             "nginx `proxy_cache`": stack.enter_context(caching_nginx(url, folder / "nginx")),
@@ -186,9 +193,9 @@ def main() -> None:
             uvloop.run(server.install(warm_up, files))
         measure_idle(list(servers.values()))
         for projects in rounds:
-            for server in servers.values():
+            for server in (direct, *servers.values()):
                 server.measure(projects, files)
-    if missed := report(servers):
+    if missed := report(servers, direct):
         sys.exit("missed: " + "; ".join(missed))
 
 
