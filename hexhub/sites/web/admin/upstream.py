@@ -18,7 +18,7 @@ from hexhub.mirror.client.upstream import KEY_COMMAND
 from hexhub.mirror.complete.gaps import Gap
 from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -143,6 +143,12 @@ async def update_settings(call: Call) -> StreamResponse:
         return await _page(call, status=422, errors=error.errors, typed=fields)
     # Turning it off deletes files, so an outdated page or an earlier release's script must not.
     is_changed = selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before")
+    own = call.hub.registry.settings_override
+    stays_on = own.configured.complete if new.complete is None else new.complete
+    if is_changed and own.effective.complete and not stays_on:
+        lockouts.confirm_text(
+            call, "Turning off the complete mirror deletes the files that only it fetched."
+        )
     put = mirror_settings.put if is_changed else mirror_settings.put_except_complete
     await call.hub.store.transact(put, call.origin, new, call.now)
     form_errors.warn_of_digit_groups(*fields.values())

@@ -39,8 +39,12 @@ def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> R
 
 def confirm(call: Call, notices: Sequence[ChangeNotice]) -> None:
     """Raise ConfirmationRequired for these notices, unless the user has already confirmed."""
-    if notices and call.body.get(FIELD) != "yes":
-        paragraphs = (part for each in notices for part in (each.text, each.next_step) if part)
+    confirm_text(call, *(part for each in notices for part in (each.text, each.next_step) if part))
+
+
+def confirm_text(call: Call, *paragraphs: str) -> None:
+    """Like `confirm`, for a warning that only a form shows."""
+    if paragraphs and call.body.get(FIELD) != "yes":
         raise ConfirmationRequired(*paragraphs)
 
 

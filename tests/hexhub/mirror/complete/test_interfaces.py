@@ -66,7 +66,9 @@ async def test_only_a_changed_field_changes_the_setting(world):
     assert (await browser.submit(outdated, path, retry_attempts="2")).status == 303
     assert (await browser.send(path, path, "complete", "complete_before")).status == 303
     assert (await status(node)).state == "waiting"
-    await browser.send(path, path, complete="")
+    warning = await browser.send(path, path, complete="")
+    assert ("deletes the files" in warning.text, (await status(node)).state) == (True, "waiting")
+    await browser.submit(warning, path)
     assert (await status(node)).state == "off"
 
 
