@@ -66,7 +66,7 @@ def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
             action = key if key in ACTIONS else ""
             yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
     if problem := status.get("requirement_problem"):
-        fix = "correct the settings, or run `hexhub sso require off`"
+        fix = "repair the provider or its settings, or run `hexhub sso require off`"
         yield Finding("sso", "bad", problem, fix, cause="sso_requirement")
     if exempt := status.get("exempt_accounts"):
         yield Finding("sso", "ok", f"Accounts exempt from the SSO requirement: {_names(exempt)}")

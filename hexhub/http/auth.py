@@ -285,6 +285,12 @@ def _key_owner(call: Call, secret: str) -> Actor:
     return actor
 
 
+def find_key(call: Call, secret: str) -> Key | None:
+    """Return the key with this secret, whatever its state. The result authorizes nothing."""
+    with call.hub.store.view() as view:
+        return next(iter(_key_rows(view, call.hub, secret)), None)
+
+
 def _inactive_key_message(key: Key, now: datetime) -> str:
     """Return the error message for a revoked or expired key."""
     end = key.revoke_at

@@ -226,6 +226,8 @@ def _format_requirement(status: Any) -> Iterator[str]:
     duration = status.get("requirement", "off")  # a node before 0.10.0 reports none
     if is_on := duration != "off":
         yield _describe_requirement(duration)
+    elif status.get("first_period_ended"):
+        yield "The SSO requirement is off. Its first period has ended, so it would apply immediately."
     if problem := status.get("requirement_problem"):
         yield f"Problem: {problem}."
     if accounts := status.get("unconfirmed_accounts"):

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from cluster import Transaction
 from hexhub.domain.accounts import effective_credentials, scopes, sessions
 from hexhub.domain.auth import device_codes, keys, oauth_clients, principals
+from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import OauthRefused
 from hexhub.schema import Key, User
@@ -43,9 +44,9 @@ def issue(
     )
 
 
-def revoke_own(tx: Transaction, origin: Origin, now: datetime) -> None:
-    """Revoke the actor's key if it is a setup key. Holding a shared CI key must not suffice."""
-    actor = origin.actor
-    key = effective_credentials.get_key(tx, actor.key.lookup) if actor.key and actor.user else None
-    if key is not None and key.name.startswith(NAME_PREFIX) and not key.revoked(now):
-        keys.revoke_row(tx, origin, key, now)
+def revoke_own(tx: Transaction, origin: Origin, lookup: str, now: datetime) -> None:
+    """Revoke a setup key for its holder, even a blocked one. Holding a shared CI key must not suffice."""
+    key = effective_credentials.get_key(tx, lookup)
+    user = tx.get(User, key.owner.removeprefix("user:")) if key else None
+    if key and user and key.name.startswith(NAME_PREFIX) and not key.revoked(now):
+        keys.revoke_row(tx, replace(origin, actor=Actor(user=user, key=key)), key, now)

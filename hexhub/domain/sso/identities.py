@@ -70,13 +70,13 @@ def link(
     other = find(tx, issuer, subject)
     if other is not None and other.username != username:
         raise Invalid({"identity": f"is already linked to {other.username}"})
+    is_blocked = sso_confirmation.is_blocked(tx, username, now)
+    if is_blocked and other is None and sso_confirmation.current_link(tx, username):
+        # That includes a link with an earlier issuer URL, before `sso move`.
+        raise Invalid({"identity": "is linked to another SSO identity: contact an administrator"})
     former = of_user(tx, username)
     if former and former.issuer in providers.urls(tx, issuer) and former.subject != subject:
         raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
-    is_blocked = sso_confirmation.is_blocked(tx, username, now)
-    if is_blocked and other is None and sso_confirmation.current_link(tx, username):
-        # The link has an earlier issuer URL, and `sso move` has not run.
-        raise Invalid({"identity": "is linked to another SSO identity: contact an administrator"})
     if former is not None:
         tx.delete(former)
         if former.issuer not in providers.urls(tx, issuer):

@@ -52,10 +52,11 @@ def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: dateti
     else:
         cluster_version.require(tx, RELEASE, "the SSO requirement")
         tx.put(Setting(name=DURATION, value=str(duration // HOUR).encode()))
-        # A mistyped duration can be corrected, but a period that has ended never reopens.
-        if (first := sso_confirmation.first_period(tx)) is None or now < first.end:
-            start = first.start if first else now
-            period = msgspec.json.encode(FirstPeriod(start, start + duration))
+        first = sso_confirmation.first_period(tx) or FirstPeriod(now, now + duration)
+        if now < first.end:
+            # A period that has ended never reopens, so a shorter duration must not end it at once.
+            end = max(first.start + duration, min(first.end, now + duration))
+            period = msgspec.json.encode(FirstPeriod(first.start, end))
             tx.put(Setting(name=FIRST_PERIOD, value=period))
         if before is None or duration < before:
             warn_of_blocked(tx, now)

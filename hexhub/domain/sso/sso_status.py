@@ -10,6 +10,7 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.accounts import address_matches, sso_confirmation, users
 from hexhub.domain.core import encryption, scim_token
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
 from hexhub.domain.sso import (
     deleted_accounts,
@@ -65,6 +66,7 @@ class Status:
     exempt_accounts: list[Entry] = field(default_factory=list)
     unconfirmed_accounts: list[UnconfirmedAccount] = field(default_factory=list)
     requirement: str = OFF
+    first_period_ended: bool = False
     requirement_problem: str | None = None
 
 
@@ -86,10 +88,13 @@ def status(
     unchecked = _by_name(_unchecked(view, issuer, root, now)) if rechecks else []
     unrenewed = dict(_unrenewed(view, unchecked if rechecks else None))
     # Users with a failing re-check have their own list.
-    covered = {*exact, *by_address, *(each.name for each in unchecked)}
+    covered = {each.name for each in unchecked}
+    if scim_token.current(view) is not None:
+        covered.update(exact, by_address)
     unmanaged = () if sso_confirmation.duration(view) else unrenewed.keys() - covered
     return replace(
         _requirement_status(view, unrenewed, now),
+        requirement_problem=_describe_outage(view, now) if rechecks else None,
         unchecked_users=unchecked,
         unmatched_scim_users=_by_name(_unmatched(view, issuer)),
         detached_accounts=_by_name(
@@ -150,6 +155,7 @@ def _requirement_status(view: View, unrenewed: dict[str, str], now: datetime) ->
         )
         for row in view.scan(SsoExemption)
     ]
+    first = sso_confirmation.first_period(view)
     return Status(
         [],
         [],
@@ -157,7 +163,22 @@ def _requirement_status(view: View, unrenewed: dict[str, str], now: datetime) ->
         exempt_accounts=exempt,
         unconfirmed_accounts=unconfirmed,
         requirement=format_duration(duration),
+        first_period_ended=first is not None and first.end <= now,
     )
+
+
+def _describe_outage(view: View, now: datetime) -> str | None:
+    """Name the users who are blocked although the provider has not rejected them."""
+    names = sorted(
+        row.username
+        for row in view.scan(Identity)
+        if row.failure
+        and not row.failure.isolated_count
+        and sso_confirmation.is_blocked(view, row.username, now)
+        and sso_confirmation.current_link(view, row.username)
+        and _is_active(view, row.username)
+    )
+    return f"re-checks fail, so the SSO requirement blocks {abbreviate(names)}" if names else None
 
 
 def _scim_control(view: View, issuer: str) -> tuple[set[str], dict[str, ScimUser]]:
@@ -290,6 +311,8 @@ def _uncontrolled(
         if user.deprovisioned_by or (has_left and users.is_last_administrator(view, user)):
             reason = "deprovisioned by SCIM, but left active as the last administrator"
             administrators.append(Entry(user.username, reason))
+        elif view.get(SsoExemption, user.username) and not has_left:
+            continue
         elif row is None:
             reason = "no SCIM user matches it by email address"
         elif has_left:

@@ -253,12 +253,13 @@ GRANTS: dict[str, Grant] = {
 
 @routes.post("/oauth/revoke", allow=access.OPEN)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a token pair or a setup key. An invalid one also returns 200, as OAuth requires."""
+    """Revoke a token pair or a setup key. Always returns an empty 200, as OAuth requires."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
     if presented is not None and client_id == oauth_clients.SETUP.client_id:
-        with suppress(Unauthenticated):
+        with suppress(Unauthenticated, SsoRequired):  # for the request log
             call.actor = auth.key_actor(call, presented)
-            await call.hub.store.transact(setup_keys.revoke_own, call.origin, call.now)
+        if key := auth.find_key(call, presented):
+            await call.hub.store.transact(setup_keys.revoke_own, call.origin, key.lookup, call.now)
     elif presented is not None and client_id is not None:
         await call.hub.store.transact(
             tokens.revoke_presented, call.hub.keys.token_key, presented, client_id, call.now

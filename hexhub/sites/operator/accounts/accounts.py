@@ -13,13 +13,15 @@ from hexhub.domain.accounts import (
     emails,
     organization_keys,
     organizations,
+    sso_confirmation,
     suspension,
     two_factor,
     users,
 )
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys, similar_keys, typed_keys
-from hexhub.domain.core import suspension_state, validation
+from hexhub.domain.core import change_notices, suspension_state, validation
+from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, Match
 from hexhub.domain.lifecycle import accounts
@@ -234,6 +236,12 @@ async def create_key(
     )
     await key_warnings.warn_of_missing_dependencies(hub, key)
     with hub.store.view() as view:
+        if user and sso_confirmation.is_blocked(view, who := owner.partition(":")[2], call.now):
+            change_notices.warn(
+                NoticeKind.SSO_LOCKOUT,
+                f"The SSO requirement blocks this key until {who} signs in with SSO. "
+                f"For a bot, run: hexhub sso exempt {who}",
+            )
         return {"key": _key(view, key), "secret": secret, "warnings": []}
 
 

@@ -63,7 +63,7 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     address_conflicts: [{name: str, reason: str}],
     unmanaged_accounts: [{name: str, reason: str}], exempt_accounts: [{name: str, reason: str}],
     unconfirmed_accounts: [{name: str, reason: str, keys: [str], blocked_at: time|null,
-    is_blocked: bool}], requirement: str, requirement_problem: str|null,
+    is_blocked: bool}], requirement: str, requirement_problem: str|null, first_period_ended: bool,
     suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
 async def status(hub: Hub) -> object:

@@ -18,7 +18,7 @@ async def load(hub: Hub) -> Status:
     """
     status = await _read(hub)
     problem = sso_requirement.find_problem(hub, requirement.parse(status.requirement))
-    return replace(status, requirement_problem=problem)
+    return replace(status, requirement_problem=problem or status.requirement_problem)
 
 
 async def _read(hub: Hub) -> Status:

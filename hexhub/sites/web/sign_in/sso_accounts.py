@@ -163,6 +163,8 @@ async def handle_first_sign_in(call: Call, back: str, person: ProviderUser) -> S
     newcomer = UnlinkedIdentity(person, back, call.now)
     if call.session is not None:
         return await _continue_at(call, "/login/sso/link", newcomer)
+    if back == "/dashboard/sso":  # the user came to link an account, and must not get a second one
+        return await _continue_at(call, "/login/sso/account", newcomer)
     try:
         username = identities.username_from(person.username)
         return await _create(call, newcomer, username, person.address)

@@ -6,7 +6,9 @@ from dataclasses import replace
 import pytest
 
 from hexhub.domain.accounts import users
+from hexhub.domain.auth import oauth_clients
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.sso import identities, rechecks
 from hexhub.errors import Invalid
 from hexhub.findings.sso import check_deprovisioning
 from hexhub.schema import Mail
@@ -219,3 +221,56 @@ async def test_the_report_promises_no_suspension_of_an_unmatched_account(node, d
     with node.hub.hub.store.view() as view:
         suspended = [name for name in ("mara", "olaf", "vera") if users.find(view, name).disabled]
     assert promised == suspended == ["vera"]
+
+
+async def test_a_shorter_duration_does_not_end_the_first_period_at_once(node, key):
+    await node("sso", "require", "30d")
+    node.hub.clock.advance(10 * DAY)
+    await node("sso", "require", "7d")
+    assert await works(key)
+    node.hub.clock.advance(7 * DAY)
+    assert not await works(key)
+    await node("sso", "require", "off")
+    assert "would apply immediately" in (await node("sso", "status")).out
+
+
+async def test_the_link_url_creates_no_second_account(node, directory, key):
+    await block(node)
+    browser, page = await directory.sign_in("m.lee", "subject", query="?return=/dashboard/sso")
+    assert page.location == "/login/sso/account"
+    page = await browser.send(
+        "/login?return=/login/sso/link", "/login", username="mara", password=PASSWORD
+    )
+    await browser.send(page.location, "/login/sso/link")
+    assert await works(key)
+
+
+async def test_a_block_after_failing_rechecks_is_a_problem(node, directory):
+    hub = node.hub.hub
+    await directory.sign_in("vera", "subject")
+    await block(node)
+    with hub.store.view() as view:
+        link = identities.of_user(view, "vera")
+    await hub.store.transact(rechecks.record_failure, link, "unreachable", None, hub.now())
+    (problem,) = [
+        each for each in check_deprovisioning(await read_status(node)) if each.level == "bad"
+    ]
+    assert ("blocks vera" in problem.message, "require off" in problem.fix) == (True, True)
+
+
+async def test_scim_deprovisions_nobody_without_its_token(node, directory):
+    directory.token = json.loads((await node("sso", "scim-token", "--json")).out)["token"]
+    await directory.add("vera", "subject")
+    assert (await read_status(node))["unmanaged_accounts"] == []
+    await node("sso", "scim-token", "--remove")
+    assert [row["name"] for row in (await read_status(node))["unmanaged_accounts"]] == ["vera"]
+
+
+async def test_a_blocked_accounts_new_key_has_a_warning_and_can_be_revoked(node, key):
+    await block(node)
+    created = await node("key", "create", "hexhub-setup", "--user", "mara", "--json")
+    value = json.loads(created.out)
+    assert "sso exempt mara" in value["warnings"][0]
+    revocation = {"token": value["secret"], "client_id": oauth_clients.SETUP.client_id}
+    assert (await node.hub.nobody.post("/api/oauth/revoke", revocation)).status == 200
+    assert (await node.hub.nobody.get("/api/users/me", Authorization=value["secret"])).status == 401
