@@ -241,6 +241,8 @@ class Mirror:
         """Apply new settings. The caller clears the response cache."""
         if settings.complete != self.upstream.settings.complete:
             self.complete.note_setting()
+        if self.upstream.settings.paused and not settings.paused:
+            self.cache.failures.clear_errors()
         self.upstream.adjust(settings)
         if settings.wants_tls != self.trust.wants_tls:
             self.trust.wants_tls = settings.wants_tls

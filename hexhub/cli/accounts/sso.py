@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
@@ -184,6 +185,7 @@ def _format_revoked(value: Any) -> str:
 @click.argument("duration")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def require(options: Options, duration: str, as_json: bool) -> None:
     """Require a recent SSO confirmation for personal credentials.
 
@@ -215,6 +217,7 @@ def _format_time(text: str) -> str:
 @click.option("--remove", is_flag=True, help="Remove the exemption.")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None:
     """Exempt an account, such as a bot, from the SSO requirement."""
     value = options.request("POST", "/sso/exempt", body={"username": username, "remove": remove})

@@ -68,7 +68,9 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
         stats["upstream"],
     )
     states = [f"{each.title}." for each in found if each.cause.startswith("upstream")]
-    offline = ["The hub is offline."] * upstream["offline"]
+    offline = [
+        "Requests are paused." if upstream.get("paused") else "The hub is offline."
+    ] * upstream["offline"]
     first = f"{cached} cached from {upstream['url']}."
     if (complete := stats.get("complete")) and complete["state"] != "off":
         cached = size(complete["bytes"]) if complete["bytes"] else cached

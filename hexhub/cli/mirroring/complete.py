@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
@@ -34,6 +35,7 @@ def complete() -> None:
 @wait_option
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def turn_on(options: Options, wait: bool, as_json: bool) -> None:
     """Turn on the complete mirror for all nodes.
 
@@ -46,6 +48,7 @@ def turn_on(options: Options, wait: bool, as_json: bool) -> None:
 @confirmation_options
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
     """Turn off the complete mirror, and delete the files that only it fetched.
 
@@ -60,6 +63,7 @@ def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
 @wait_option
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def show_status(options: Options, wait: bool, as_json: bool) -> None:
     """Show whether the mirror is complete, or the progress of its fill.
 
@@ -71,6 +75,7 @@ def show_status(options: Options, wait: bool, as_json: bool) -> None:
 @complete.command("exceptions")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def list_exceptions(options: Options, as_json: bool) -> None:
     """List the files that failed or are excluded, with their reasons."""
     value = options.request("GET", f"{PATH}/exceptions")

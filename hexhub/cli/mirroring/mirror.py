@@ -477,7 +477,8 @@ def mirror_show(
     query = select_upstream(options, upstream) | {"package": package}
     value = _list_files(options, query, unrequested=unrequested)
     if not value:
-        raise Failed(f"{package} has no cached files", ExitCode.NOT_FOUND)
+        hint = "" if unrequested else " that a client requested; --unrequested lists any others"
+        raise Failed(f"{package} has no cached files{hint}", ExitCode.NOT_FOUND)
     rows = [
         (
             row["path"],
@@ -506,7 +507,7 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     ]
     state = CIRCUIT_STATES.get(status["circuit"], f"circuit {status['circuit']}")
     if status["offline"]:
-        state = "offline mode"
+        state = "paused" if status.get("paused") else "offline mode"
     if status.get("key_unknown"):
         state = "public key not configured (hexhub mirror key)"
     lines = [

@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
@@ -19,6 +20,7 @@ PATH = "/mirror/settings"
 @mirror.command("settings")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def show_settings(options: Options, as_json: bool) -> None:
     """Show the mirror's settings and their cluster-wide overrides."""
     _report(options.request("GET", PATH), as_json)
@@ -31,8 +33,12 @@ def show_settings(options: Options, as_json: bool) -> None:
 @click.argument("value")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def set_override(options: Options, name: str, value: str, as_json: bool) -> None:
-    """Override a mirror setting on all nodes."""
+    """Override a mirror setting on all nodes.
+
+    A duration without a unit is in milliseconds.
+    """
     _report(options.request("POST", PATH, body={"name": name, "value": value}), as_json)
 
 
@@ -42,6 +48,7 @@ def set_override(options: Options, name: str, value: str, as_json: bool) -> None
 @confirmation_options
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def remove_override(options: Options, name: str, consent: Consent, as_json: bool) -> None:
     """Remove an override, so that each node uses its own setting."""
     effect = " and, unless a node enables it, the files that only the complete mirror fetched"
@@ -52,6 +59,7 @@ def remove_override(options: Options, name: str, consent: Consent, as_json: bool
 @mirror.command("pause")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def pause(options: Options, as_json: bool) -> None:
     """Pause upstream requests on all nodes.
 
@@ -64,6 +72,7 @@ def pause(options: Options, as_json: bool) -> None:
 @mirror.command("resume")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def resume(options: Options, as_json: bool) -> None:
     """Resume upstream requests on all nodes."""
     value = options.request("POST", "/mirror/pause", body={"resume": True})
@@ -80,8 +89,8 @@ def _report(value: Any, as_json: bool) -> None:
         (row["name"], *(_format(row[key], row["unit"]) for key in ("override", "configured")))
         for row in value["settings"]
     ]
-    if value["complete"] is not None:
-        rows.append(("complete", "on" if value["complete"] else "off", ""))
+    words = {True: "on", False: "off", None: "-"}
+    rows.append(("complete", words[value["complete"]], words[value["configured_complete"]]))
     table = format_table(rows, ("SETTING", "OVERRIDE", "THIS NODE"))
     show(value, as_json, f"{table}\n{_describe_pause(value)}")
 

@@ -45,7 +45,7 @@ def set_complete(
 ) -> None:
     """Turn the complete mirror on or off. Off is an override only if a member's setting is on."""
     is_needed = enabled or _is_configured_complete(tx, configured=configured)
-    change(tx, origin, "complete", enabled if is_needed else None, now)
+    change(tx, origin, {"complete": enabled if is_needed else None}, now)
 
 
 def _is_configured_complete(view: View, *, configured: bool) -> bool:
@@ -90,16 +90,11 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     audit.record(tx, origin, "mirror.settings", {"said": summary} | changed, now)
 
 
-def change(tx: Transaction, origin: Origin, name: str, value: int | None, now: datetime) -> None:
-    """Change one override, and retain the others."""
-    put(tx, origin, msgspec.structs.replace(current(tx), **{name: value}), now)
-
-
-def put_except_complete(
-    tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime
+def change(
+    tx: Transaction, origin: Origin, values: Mapping[str, int | None], now: datetime
 ) -> None:
-    """Like `put`, but retain the complete mirror's override."""
-    put(tx, origin, msgspec.structs.replace(new, complete=current(tx).complete), now)
+    """Change these overrides, and retain the others."""
+    put(tx, origin, msgspec.structs.replace(current(tx), **values), now)
 
 
 def _describe_value(value: bool | int | None) -> str:

@@ -139,7 +139,7 @@ class CompleteMirror:
         return Status(
             state=State.FILLING if pending or not coverage.complete_at else State.COMPLETE,
             reason=reason,
-            needs_action=stopped is not None,
+            needs_action=stopped is not None or (reason == PAUSED and pending > 0),
             complete_at=coverage.complete_at,
             files=coverage.files,
             stored=coverage.files - pending - failed - excluded,

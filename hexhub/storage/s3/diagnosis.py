@@ -3,7 +3,7 @@
 `/health` shows the result to anonymous callers. It is therefore built only from the constants in
 this module, never from a setting's value, a response or an exception's text.
 
-A probe ends before the SDK's retries do, so `S3Storage` records the failure of each attempt.
+A probe ends before the SDK's retries do, so `Connection` records the failure of each attempt.
 """
 
 from __future__ import annotations

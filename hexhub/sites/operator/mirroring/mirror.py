@@ -307,7 +307,8 @@ async def show_suspension(hub: Hub) -> object:
     returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
-    upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
+    upstream: {url: str, offline: bool, paused: bool,
+    key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, under_way=in_flight: int}, last_transfer: str|null,
     complete: """
     + COMPLETE_STATUS
@@ -346,6 +347,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],
             "offline": mirror.upstream.settings.offline,
+            "paused": mirror.upstream.settings.paused,
             "key_unknown": mirror.upstream.settings.key_unknown,
             "circuit": circuit.state,
             "last_error": circuit.last_error or mirror.releases.last_error,

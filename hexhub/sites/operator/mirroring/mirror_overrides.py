@@ -16,7 +16,7 @@ from hexhub.sites.operator.framework.specs import Spec
 
 routes = Routes(operator_pipeline)
 
-SETTINGS = """{paused: bool, offline: bool, complete: bool|null,
+SETTINGS = """{paused: bool, offline: bool, complete: bool|null, configured_complete: bool,
     settings: [{name: str, unit: str, override: int|null, configured: int}]}"""
 
 
@@ -35,6 +35,7 @@ def _serialize(hub: Hub) -> dict[str, object]:
         "paused": stored.paused,
         "offline": own.offline,
         "complete": stored.complete,
+        "configured_complete": own.configured.complete,
         "settings": [
             {
                 "name": name,
@@ -57,7 +58,7 @@ async def set_override(call: Call, *, name: str, value: str | None) -> object:
         raise Invalid({"value": "must not be empty"})
     parsed = getattr(mirror_settings.parse_form({name: value or ""}, paused=False), name)
     await call.hub.store.transact(
-        mirror_settings.change, operator_origin(call), name, parsed, call.now
+        mirror_settings.change, operator_origin(call), {name: parsed}, call.now
     )
     if problem := digit_groups.find_problem(value or ""):
         change_notices.warn(NoticeKind.AMBIGUOUS_NUMBER, problem)
@@ -69,6 +70,6 @@ async def set_override(call: Call, *, name: str, value: str | None) -> object:
 async def pause(call: Call, *, resume: bool) -> object:
     """Pause or `resume` the upstream requests of all nodes."""
     await call.hub.store.transact(
-        mirror_settings.change, operator_origin(call), "paused", not resume, call.now
+        mirror_settings.change, operator_origin(call), {"paused": not resume}, call.now
     )
     return _serialize(call.hub)

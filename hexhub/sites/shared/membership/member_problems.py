@@ -9,7 +9,7 @@ FIXES = {
     reports.REPLICATION: "wait until {} has caught up, or check its connection to the other voters",
     reports.WRITE: "free space on the data disk of {}, or repair that disk",
     reports.STORAGE: "check the storage settings, credentials and network of {}",
-    reports.UPSTREAM: "check the upstream key, proxy and firewall of {}",
+    reports.UPSTREAM: "unless the upstream itself is down, check the upstream key, proxy and firewall of {}",
     reports.BACKUP: "check HEXHUB_BACKUP_DIR and its credentials on {}",
     reports.EMAIL: "check HEXHUB_SMTP_URL and the firewall of {}",
     reports.SSO: "check the HEXHUB_OIDC_ settings, proxy and firewall of {}",

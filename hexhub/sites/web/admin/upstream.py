@@ -141,16 +141,20 @@ async def update_settings(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return await _page(call, status=422, errors=error.errors, typed=fields)
-    # Turning it off deletes files, so an outdated page or an earlier release's script must not.
-    is_changed = selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before")
+    # An outdated page must not undo another change, such as a pause.
+    sent = fields | {"paused": "on" if new.paused else ""}
+    changed = [name for name, text in sent.items() if text != call.body.get(f"{name}_before")]
+    # An earlier release's script sends neither field, and must not delete the fill's files.
+    if selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before"):
+        changed.append("complete")
     own = call.hub.registry.settings_override
     stays_on = own.configured.complete if new.complete is None else new.complete
-    if is_changed and own.effective.complete and not stays_on:
+    if "complete" in changed and own.effective.complete and not stays_on:
         lockouts.confirm_text(
             call, "Turning off the complete mirror deletes the files that only it fetched."
         )
-    put = mirror_settings.put if is_changed else mirror_settings.put_except_complete
-    await call.hub.store.transact(put, call.origin, new, call.now)
+    values = {name: getattr(new, name) for name in changed}
+    await call.hub.store.transact(mirror_settings.change, call.origin, values, call.now)
     form_errors.warn_of_digit_groups(*fields.values())
     return pages.redirect("/admin/upstream")
 

@@ -72,6 +72,17 @@ async def test_only_a_changed_field_changes_the_setting(world):
     assert (await status(node)).state == "off"
 
 
+async def test_an_outdated_page_undoes_no_command(world):
+    node, path = await world.start("hub"), "/admin/upstream"
+    outdated = await (browser := await administrator(node)).get(path)
+    await node("mirror", "pause")
+    await node("mirror", "set", "connections", "9")
+    await browser.submit(outdated, path, retry_attempts="2")
+    now = node.hub.hub.registry.settings_override.effective
+    assert (now.paused, now.connections, now.retry_attempts) == (True, 9, 2)
+    assert ", paused" in (await node("mirror", "stats")).out
+
+
 async def test_the_upstream_is_healthy_without_a_client(node):
     browser = await administrator(node)
     assert "no requests yet" not in (await browser.get("/admin/upstream")).text
