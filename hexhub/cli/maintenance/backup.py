@@ -149,7 +149,8 @@ def _warn_about_omitted(count: int) -> None:
         click.echo(
             with_hub(
                 f"warning: cached mirror files that this backup lacks: {count}. "
-                "On the running hub, `hexhub storage verify --repair` downloads them again"
+                "On the running hub, `hexhub storage verify --repair` downloads them again; "
+                "on an offline hub, import them again"
             ),
             err=True,
         )

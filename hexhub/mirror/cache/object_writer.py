@@ -12,6 +12,7 @@ from contextvars import Context
 
 from hexhub.errors import StorageFull
 from hexhub.storage import Spooled, Storage
+from hexhub.storage.backends import layers_of
 from hexhub.storage.batches import BatchStorage
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
 from hexhub.storage.spool import Spool
@@ -76,6 +77,13 @@ class ObjectWriter:
         finally:
             self.pending -= 1
             self._pending_bytes -= spooled.size
+
+    async def copy_to_quorum(self, held: bytes | Spooled, checksum: bytes) -> None:
+        """Make a stored object survive the loss of this node. A bucket needs no copy."""
+        if (peers := layers_of(self._storage).peers) is not None:
+            await peers.copy_to_quorum(
+                self._spool.small(held, checksum) if isinstance(held, bytes) else held
+            )
 
     def hurry(self) -> None:
         """Write the queued objects without waiting for more."""

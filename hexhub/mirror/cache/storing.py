@@ -233,6 +233,7 @@ class FileStorer:
                 await open_referenced(self._storage, old.checksum)
             except Damaged:
                 await self._store(fetched.held, fetched.checksum)
+                await self.writer.copy_to_quorum(fetched.held, fetched.checksum)
                 return old, True
             return old, False
         verified = await policy.verify(path, fetched, old)
@@ -240,7 +241,10 @@ class FileStorer:
         self._freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self._now()), verified)
         row = replace(row, is_transferred=policy.is_transfer)
-        await self._store_and_index(row, fetched.held, old)
+        await self._store(fetched.held, row.checksum)
+        # An offline hub cannot download the file again, so no row may precede its copies.
+        await self.writer.copy_to_quorum(fetched.held, row.checksum)
+        self._index.put(row, old)
         if policy.is_transfer:  # it must not displace the files that clients use
             self._small.discard(row.checksum)
         return row, True

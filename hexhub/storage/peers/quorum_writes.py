@@ -25,7 +25,7 @@ from hexhub.storage.peers import fetching, protocol
 from hexhub.storage.peers.inventory import Inventory
 from hexhub.storage.peers.local_copies import LocalCopies
 from hexhub.storage.peers.protocol import FULL, HAVE, KEPT, SEND, Put, error_text, with_timeout
-from hexhub.storage.peers.stream_pool import StreamPool
+from hexhub.storage.peers.stream_pool import IDLE_MAX, StreamPool
 from hexhub.telemetry import tracing
 
 
@@ -35,6 +35,7 @@ class Writer:
         self._log = structlog.get_logger()
         self._pool, self._inventory = pool, inventory
         self.tasks: set[asyncio.Task[bool]] = set()
+        self._copying = asyncio.Semaphore(IDLE_MAX)  # more would each open a new stream
 
     async def put(self, spooled: Spooled) -> None:
         """Store an object on a majority of voters, and on this node.
@@ -80,6 +81,20 @@ class Writer:
             await self._send_to_voters(spooled)
         else:
             await self.hand_over([spooled])
+
+    async def copy_to_quorum(self, spooled: Spooled) -> None:
+        """Send an object that this node stores to enough voters. Raises NoQuorum, StorageFull."""
+        voters, full = self._members.voters(), None
+        needed = len(voters) // 2 + 1 - (self._members.me in voters)
+        async with self._copying:
+            for name in self._members.other_voters():
+                try:
+                    if needed > 0 and name in voters:
+                        needed -= await self._send(name, spooled, is_copy=True)
+                except StorageFull as error:
+                    full = error
+        if needed > 0:
+            raise full or NoQuorum("too few members could store the object; nothing was changed")
 
     async def _send_to_voters(self, spooled: Spooled) -> None:
         """Offer a prefetched object, which a nearly full voter would not copy on its own."""

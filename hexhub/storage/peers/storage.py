@@ -58,6 +58,7 @@ class PeerStorage:
         self._writer = Writer(self._copies, self._pool, self.inventory)
         self._fetcher = Fetcher(self._copies, self._pool, clock)
         self._server = Server(self._copies)
+        self.copy_to_quorum = self._writer.copy_to_quorum
         self.supply_voters = self._writer.supply_voters
         self.fetch, self.fetch_batch = self._fetcher.fetch, self._fetcher.fetch_batch
         streams.serve(protocol.SERVICE, self._server.serve)

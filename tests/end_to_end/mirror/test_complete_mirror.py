@@ -184,6 +184,24 @@ def test_an_offline_node_serves_a_full_transfer_and_two_later_ones(tmp_path, ups
         check_outage(tmp_path, [offline], upstream, clock)
 
 
+def test_an_import_survives_the_immediate_loss_of_its_node(tmp_path, upstream):
+    with ExitStack() as stack:
+        connected = RunningNode(tmp_path, upstream.settings)
+        stack.callback(connected.stop)
+        connected.command("mirror", "complete", "on", "--wait")
+        connected.command("mirror", "export", file := str(tmp_path / "full.tar"))
+        cluster = members.start(tmp_path, 3, OFFLINE="true", **upstream.settings)
+        stack.callback(cluster.stop)
+        cluster.wait_until_healthy()
+        importer = cluster.others(leader := cluster.leader)[0]
+
+        importer.command("mirror", "import", file)
+        importer.kill()
+
+        report = listed_files.check(leader.url, upstream.public_key)
+        assert (report.faults, report.files) == ([], upstream.stats()["files"])
+
+
 def pause_fill(upstream, nodes, tarballs):
     """Let the fill reach this many tarballs, and return the member that waits for the next."""
     upstream.configure(tarballs_max=tarballs)
