@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
@@ -71,6 +72,8 @@ class RegistryFacts:
     """Whether the package is hosted here, and the viewer may not see it."""
     not_checked: str | None = None
     stale: bool = False
+    as_of: datetime | None = None
+    """When the upstream last confirmed a stale entry."""
     removed: bool = False
     """Whether the upstream removed the release."""
     withheld: bool = False
@@ -178,6 +181,7 @@ class LockCheck:
             accepted=tuple((each, row) for each, row in pairs if row is not None),
             not_checked=not_checked,
             stale=facts.stale and not_checked is None,
+            as_of=facts.as_of,
             contradicted=facts.contradicted,
             signature_failure=facts.signature_failure,
             tls_only=facts.tls_only and not_checked is None,
@@ -384,6 +388,7 @@ async def _from_status(
         status.release if is_present else None,
         not_checked=OUTAGE if is_incomplete else None,
         stale=status.stale,
+        as_of=status.as_of if status.stale else None,
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,

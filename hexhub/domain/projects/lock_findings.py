@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from hexhub.domain.catalog import resolver
 from hexhub.domain.rules import license_rules
@@ -92,6 +93,8 @@ class CheckedRelease:
     accepted: tuple[tuple[Finding, AcceptedAdvisory], ...] = ()
     not_checked: str | None = None
     stale: bool = False
+    as_of: datetime | None = None
+    """When the upstream last confirmed a stale entry."""
     contradicted: bool = False
     signature_failure: str | None = None
     tls_only: bool = False

@@ -7,6 +7,7 @@ The lookup's error retains its status. The refusal adds what the hub knows witho
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum, auto
@@ -116,14 +117,14 @@ async def _decide(call: Call, wanted: Resource, error: HubError) -> Refusal:
     if deny is not None:
         text = rule_names.with_reason(f"{name} is blocked by the rule '{deny.id}'", deny.reason)
         return Refusal(Kind.DENIED, text, True, deny.kind)
+    if (is_absent or await _is_unlisted(call, wanted)) and await _was_removed(call, wanted):
+        return Refusal(Kind.REMOVED, f"{name} was removed from the repository", True)
     if not is_absent:
         if wanted.version or not rules.denying_any_version(name):
             return Refusal(Kind.UNAVAILABLE)
         # The client's entry may list a denied version, and the hub has none to filter.
         text = f"{name} cannot be looked up now, and a deny rule may block its cached versions"
         return Refusal(Kind.UNAVAILABLE, text, True)
-    if await _was_removed(call, wanted):
-        return Refusal(Kind.REMOVED, f"{name} was removed from the repository", True)
     if _is_withheld(call, name):
         text = f"{name} is withheld, because its name is reserved or private"
         return Refusal(Kind.WITHHELD, text, True)
@@ -136,6 +137,17 @@ def _rules_for(call: Call, name: str) -> RuleSet:
     rules = call.hub.registry.filtered.rules.for_repository(repository)
     is_exempt = rules.rules and repository == PUBLIC and archives.is_hosted(call, name)
     return NO_RULES if is_exempt else rules
+
+
+async def _is_unlisted(call: Call, wanted: Resource) -> bool:
+    """Whether the cached lists prove an upstream entry's absence, so that an outage cannot hide it."""
+    mirror, name = call.hub.upstreams.mirror(archives.repository(call)), wanted.name
+    if mirror is None or wanted.version or not mirror.facts.get(name).removals:
+        return False
+    with suppress(HubError):  # partial or contradictory lists prove nothing
+        lists = await mirror.verified.cached_lists()
+        return lists is not None and lists.package(name) is None
+    return False
 
 
 async def _was_removed(call: Call, wanted: Resource) -> bool:

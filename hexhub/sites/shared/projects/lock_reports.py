@@ -284,6 +284,8 @@ def as_text(report: LockReport) -> str:
     }
     for title, entries in sections.items():
         lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
+    if times := [each.as_of for each in report.releases if each.stale and each.as_of]:
+        lines += ["", f"note: advisories and removals after {min(times):%Y-%m-%d} may be missing"]
     if tls_only := sum(each.tls_only for each in report.releases):
         note = f"the registry entries of {tls_only} releases were authenticated by HTTPS alone"
         lines += ["", f"note: {note} ({TLS_SETTING})"]

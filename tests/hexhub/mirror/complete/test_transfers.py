@@ -252,3 +252,23 @@ async def test_developers_find_every_package(world, node, offline):
     assert b"/packages/elm" in page
     page = await request(offline, "/packages/elm", Accept="text/html")
     assert (page.status, b"1.1.0" in page.body, b"not cached" in page.body) == (200, True, False)
+
+
+async def test_mix_discards_its_entry_of_a_package_that_a_transfer_removed(world, node, offline):
+    await output(offline, "import", full := await export(world, node, "full.tar"))
+    world.upstream.remove("oak", "1.0.0")
+    second = await week(world, node, "second.tar", full)
+    assert (await offline("mirror", "import", second)).code == 0
+    mix = {"User-Agent": "hex_core/0.19.0 hex/2.6.0"}
+    entry = await offline.hub.nobody.get("/repo/packages/oak", **mix)
+    assert (entry.status, "oak was removed" in entry.headers["x-hex-message"]) == (200, True)
+    assert (await offline.hub.nobody.get("/repo/packages/fir", **mix)).status == 503
+
+
+async def test_the_gate_names_the_date_of_offline_data(world, node, offline):
+    await output(offline, "import", await export(world, node, "full.tar"))
+    await world.advance(days=200)
+    lock = b'[{<<"oak">>,{pkg,<<"oak">>,<<"1.0.0">>},0}].'
+    report = await (await offline.hub.user("mara")).post("/api/check?format=text", data=lock)
+    day = mirror_of(offline).index.get("packages/oak").validated_at.date()
+    assert f"removals after {day} may be missing" in report.body.decode()
