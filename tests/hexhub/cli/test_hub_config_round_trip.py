@@ -69,6 +69,7 @@ publisher only hexpm/acorn
 advisory accept acme/shop CVE-2026-1234 --reason Unreachable --expires EXPIRES
 sso map developers acme:write
 sso map platform --admin
+sso exempt tomas
 hook add {CHAT} --org acme --event release.* --format teams
 mirror source add https://github.com/tailwindlabs
 upstream add oban https://repo.example --org acme --public-key FOLDER/key.pem --key-file FOLDER/license --package oban_pro --skip-test
@@ -91,6 +92,8 @@ issuer remove company
 advisory revoke acme/shop CVE-2026-1234
 sso map developers acme:read
 sso remove platform
+sso require off
+sso exempt tomas --remove
 hook switch HOOK off
 hook secret HOOK
 hook remove HOOK
@@ -101,6 +104,7 @@ notice clear
 ONLY_IN_FILES = """
 organizations: {acme: {seats: 9, members: {nora: read}, packages: {core: {trusted_only: true}}}}
 hooks: {ci: {url: "https://ci.example.org/hex", secret: {env: CI_SECRET}, active: false}}
+sso: {require: 30d}
 """
 
 
