@@ -20,6 +20,7 @@ from hexhub.derived.blocked_memo import next_expiry
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, hosted_verdicts, registry
+from hexhub.domain.operations import mirror_transfers
 from hexhub.domain.projects import accepted_advisories, lock_findings
 from hexhub.domain.projects.lock_findings import (
     NO_UPSTREAM,
@@ -120,6 +121,18 @@ class LockCheck:
     ) -> list[CheckedRelease]:
         """Return each release with its findings, applying the project's accepted advisories."""
         facts = await self.load(releases, in_scope)
+        if stale := {
+            each: at
+            for each in releases
+            if (at := facts[each].as_of) and each.organization == PUBLIC
+        }:
+            with self._store.view() as view:
+                later = _transferred_at(view)
+            facts = facts | {
+                each: replace(facts[each], as_of=later)
+                for each, at in stale.items()
+                if later and later > at
+            }
         accepted: Mapping[str, AcceptedAdvisory] = {}
         if organization is not None:
             with self._store.view() as view:
@@ -398,6 +411,12 @@ async def _from_status(
         verdict=ALLOWED if is_unchecked else found.verdict,
         blocked=blocked,
     )
+
+
+def _transferred_at(view: View) -> datetime | None:
+    """A complete mirror's transfer also confirms the unchanged entries, which it omits."""
+    state = mirror_transfers.state(view)
+    return state.newest.created_at if state and not state.missing else None
 
 
 def _stored_advisories(view: View, locked: LockedRelease) -> list[Finding]:

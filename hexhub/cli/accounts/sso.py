@@ -185,7 +185,7 @@ def _format_revoked(value: Any) -> str:
 @click.argument("duration")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def require(options: Options, duration: str, as_json: bool) -> None:
     """Require a recent SSO confirmation for personal credentials.
 
@@ -217,7 +217,7 @@ def _format_time(text: str) -> str:
 @click.option("--remove", is_flag=True, help="Remove the exemption.")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None:
     """Exempt an account, such as a bot, from the SSO requirement."""
     value = options.request("POST", "/sso/exempt", body={"username": username, "remove": remove})

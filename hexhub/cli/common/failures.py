@@ -48,7 +48,7 @@ def is_unknown_route(error: Failed) -> bool:
 
 
 @contextmanager
-def explain_unknown_route() -> Iterator[None]:
+def explain_unknown_route(release: str = "0.4.0") -> Iterator[None]:
     """Replace the bare "not found" of an older hub with the reason and the next step."""
     try:
         yield
@@ -56,5 +56,6 @@ def explain_unknown_route() -> Iterator[None]:
         if not is_unknown_route(error):
             raise
         raise Failed(
-            f"this node's version lacks this feature: {UPGRADE_ADVICE}", ExitCode.NOT_FOUND
+            f"this node's version lacks this feature: upgrade the hub to {release} or later",
+            ExitCode.NOT_FOUND,
         ) from None

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.framework.node import Failed, Options, show
 from hexhub.cli.mirroring import bundle_index
@@ -141,7 +141,9 @@ def begin_import(options: Options, transfer: Transfer) -> int:
     except Failed as error:
         if not is_unknown_route(error):
             raise
-        raise Failed(f"nothing was imported: for a complete mirror, {UPGRADE_ADVICE}") from None
+        raise Failed(
+            "nothing was imported: for a complete mirror, upgrade the hub to 0.10.0 or later"
+        ) from None
 
 
 def import_batches(

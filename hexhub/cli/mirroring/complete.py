@@ -35,7 +35,7 @@ def complete() -> None:
 @wait_option
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def turn_on(options: Options, wait: bool, as_json: bool) -> None:
     """Turn on the complete mirror for all nodes.
 
@@ -48,7 +48,7 @@ def turn_on(options: Options, wait: bool, as_json: bool) -> None:
 @confirmation_options
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
     """Turn off the complete mirror, and delete the files that only it fetched.
 
@@ -63,7 +63,7 @@ def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
 @wait_option
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def show_status(options: Options, wait: bool, as_json: bool) -> None:
     """Show whether the mirror is complete, or the progress of its fill.
 
@@ -75,7 +75,7 @@ def show_status(options: Options, wait: bool, as_json: bool) -> None:
 @complete.command("exceptions")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def list_exceptions(options: Options, as_json: bool) -> None:
     """List the files that failed or are excluded, with their reasons."""
     value = options.request("GET", f"{PATH}/exceptions")

@@ -20,7 +20,7 @@ PATH = "/mirror/settings"
 @mirror.command("settings")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def show_settings(options: Options, as_json: bool) -> None:
     """Show the mirror's settings and their cluster-wide overrides."""
     _report(options.request("GET", PATH), as_json)
@@ -33,7 +33,7 @@ def show_settings(options: Options, as_json: bool) -> None:
 @click.argument("value")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def set_override(options: Options, name: str, value: str, as_json: bool) -> None:
     """Override a mirror setting on all nodes.
 
@@ -48,7 +48,7 @@ def set_override(options: Options, name: str, value: str, as_json: bool) -> None
 @confirmation_options
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def remove_override(options: Options, name: str, consent: Consent, as_json: bool) -> None:
     """Remove an override, so that each node uses its own setting."""
     effect = " and, unless a node enables it, the files that only the complete mirror fetched"
@@ -59,7 +59,7 @@ def remove_override(options: Options, name: str, consent: Consent, as_json: bool
 @mirror.command("pause")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def pause(options: Options, as_json: bool) -> None:
     """Pause upstream requests on all nodes.
 
@@ -72,7 +72,7 @@ def pause(options: Options, as_json: bool) -> None:
 @mirror.command("resume")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
+@explain_unknown_route("0.10.0")
 def resume(options: Options, as_json: bool) -> None:
     """Resume upstream requests on all nodes."""
     value = options.request("POST", "/mirror/pause", body={"resume": True})

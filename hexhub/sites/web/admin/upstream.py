@@ -56,14 +56,18 @@ async def _page(
     hub = call.hub
     with hub.store.view() as view:
         current = mirror_settings.current(view)
-    values = typed or {name: each.format(getattr(current, name)) for name, each in OPTIONS.items()}
+    stored = {name: each.format(getattr(current, name)) for name, each in OPTIONS.items()}
+    stored["paused"] = "on" if current.paused else ""
+    # After an error, the form still compares with the values that it first showed.
+    before = {name: call.body.get(f"{name}_before", text) for name, text in stored.items()}
     return pipeline.page(
         "upstream.html",
         status=status,
         upstream=state(hub),
         current=current,
         options=OPTIONS,
-        values=values,
+        values=typed or stored,
+        before=before,
         errors=errors or {},
         trials=trials,
         failures=await _first_failures(hub),
@@ -134,15 +138,15 @@ def state(hub: Hub) -> dict[str, Any] | None:
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     fields = {name: form_text(call, name) for name in OPTIONS}
+    sent = fields | {"paused": "on" if "paused" in call.body else ""}
     selected = form_text(call, "complete")
     try:
         new = mirror_settings.parse_form(
             fields, paused="paused" in call.body, complete=COMPLETE_CHOICES.get(selected)
         )
     except Invalid as error:
-        return await _page(call, status=422, errors=error.errors, typed=fields)
+        return await _page(call, status=422, errors=error.errors, typed=sent)
     # An outdated page must not undo another change, such as a pause.
-    sent = fields | {"paused": "on" if new.paused else ""}
     changed = [name for name, text in sent.items() if text != call.body.get(f"{name}_before")]
     # An earlier release's script sends neither field, and must not delete the fill's files.
     if selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before"):

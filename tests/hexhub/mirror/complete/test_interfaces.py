@@ -77,7 +77,8 @@ async def test_an_outdated_page_undoes_no_command(world):
     outdated = await (browser := await administrator(node)).get(path)
     await node("mirror", "pause")
     await node("mirror", "set", "connections", "9")
-    await browser.submit(outdated, path, retry_attempts="2")
+    refused = await browser.submit(outdated, path, retry_attempts="2x")
+    await browser.submit(refused, path, retry_attempts="2")
     now = node.hub.hub.registry.settings_override.effective
     assert (now.paused, now.connections, now.retry_attempts) == (True, 9, 2)
     assert ", paused" in (await node("mirror", "stats")).out

@@ -6,6 +6,7 @@ import pytest
 
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.mirroring import bundle, bundle_batches
+from hexhub.domain.operations import mirror_transfers
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire, transfer_batch
 from hexhub.formats.repository.registry import Severity
@@ -265,10 +266,14 @@ async def test_mix_discards_its_entry_of_a_package_that_a_transfer_removed(world
     assert (await offline.hub.nobody.get("/repo/packages/fir", **mix)).status == 503
 
 
-async def test_the_gate_names_the_date_of_offline_data(world, node, offline):
-    await output(offline, "import", await export(world, node, "full.tar"))
+async def test_the_gate_names_the_date_of_offline_data(world, node, offline, monkeypatch):
+    monkeypatch.setattr(bundle_batches, "SYSTEM_CLOCK", node.hub.clock)
+    await output(offline, "import", full := await export(world, node, "full.tar"))
+    await output(offline, "import", await week(world, node, "second.tar", full))
     await world.advance(days=200)
     lock = b'[{<<"oak">>,{pkg,<<"oak">>,<<"1.0.0">>},0}].'
     report = await (await offline.hub.user("mara")).post("/api/check?format=text", data=lock)
-    day = mirror_of(offline).index.get("packages/oak").validated_at.date()
+    with offline.hub.hub.store.view() as view:
+        day = mirror_transfers.state(view).newest.created_at.date()
+    assert day > mirror_of(offline).index.get("packages/oak").validated_at.date()
     assert f"removals after {day} may be missing" in report.body.decode()
