@@ -90,7 +90,10 @@ async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path, trans
         operated(tmp_path, transport, **providers.settings(acme)) as node,
     ):
         store, now = node.hub.hub.store, node.hub.clock.now()
-        assert (await node("sso", "status")).out == "No users need attention.\n"
+        # The remote administrator has an account without an SSO link.
+        initial = (await node("sso", "status")).out
+        assert (initial == "No users need attention.\n") == (transport == "socket")
+        assert ("remote_admin  not linked to SSO" in initial) == (transport == "http")
         await node.hub.user("mara")
         await node.hub.user("nils")
         await store.transact(identities.link, OPERATOR, "mara", acme.url, "1", "", now)

@@ -154,6 +154,7 @@ NOT_CHANGES = {
     "downloads.update_totals": "a count",
     "events.announce": "is for what nobody did",
     "events.queue": "follows from a record",
+    "reminders.send": "announces a deadline",
     "expiring_keys.notify_owners": "announces what nobody did",
     "keys.notify_owner": "follows from a change",
     "expiry.delete_expired": "old rows",
