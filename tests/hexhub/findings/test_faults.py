@@ -264,7 +264,7 @@ async def site(tmp_path):
             "root", admin=True, password=PASSWORD, permissions=("admin:read",)
         )
         await site.browser.sign_in("root", PASSWORD)
-        await site.run("sso exempt root")
+        await site.run("sso require 30d")  # or its password accounts would be listed
         await site.run("backup run")
         yield site
 
