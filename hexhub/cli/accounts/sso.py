@@ -17,7 +17,7 @@ from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
 from hexhub.findings.sso import GAPS
 from hexhub.formats.text.control_characters import for_terminal
 
-PRUNE_TIMEOUT_S = 600.0
+BULK_TIMEOUT_S = 600.0
 AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier refresh tokens."
 AFTER_REPLACEMENT = "Their earlier groups apply until they link, or you run `hexhub sso prune`."
 
@@ -102,7 +102,7 @@ def move(options: Options, earlier: str | None, new_provider: bool, as_json: boo
     their accounts again.
     """
     body = {"from": earlier, "new_provider": new_provider}
-    value = options.request("POST", "/sso/move", body=body)
+    value = options.request("POST", "/sso/move", body=body, timeout_s=BULK_TIMEOUT_S)
     text = "No earlier issuer needs confirmation."
     if urls := for_terminal(", ".join(value["from"])):
         result = "must link their accounts to" if new_provider else "now sign in at"
@@ -137,7 +137,7 @@ def prune(
     """
     body: dict[str, object] = {"groups": groups}
     value = options.request(
-        "POST", "/sso/prune", body=body | {"dry_run": True}, timeout_s=PRUNE_TIMEOUT_S
+        "POST", "/sso/prune", body=body | {"dry_run": True}, timeout_s=BULK_TIMEOUT_S
     )
     if value["users"] and not consent.dry_run:
         if value["refusal"]:
@@ -145,7 +145,7 @@ def prune(
         if not consent.yes:
             click.echo(_format_pruned(value), err=True)
             deleting.confirm("Revoke this access?", abort=True)
-        value = options.request("POST", "/sso/prune", body=body, timeout_s=PRUNE_TIMEOUT_S)
+        value = options.request("POST", "/sso/prune", body=body, timeout_s=BULK_TIMEOUT_S)
     show(value | {"dry_run": consent.dry_run}, as_json, _format_pruned(value))
 
 
