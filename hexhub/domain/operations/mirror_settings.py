@@ -7,6 +7,7 @@ substitute any package.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import asdict, replace
 from datetime import datetime
 
 import msgspec
@@ -80,7 +81,10 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
         return
     if new.complete not in (None, old.complete):  # an older member's write would drop it
         cluster_version.require(tx, COMPLETE_RELEASE, "the complete mirror")
-    tx.put(Setting(name=MIRROR, value=msgspec.json.encode(new)))
+    stored = {
+        name: each for name, each in asdict(new).items() if each != getattr(NO_OVERRIDES, name)
+    }
+    tx.put(Setting(name=MIRROR, value=msgspec.json.encode(stored)))
     changed = {
         name: getattr(new, name)
         for name in ("paused", "complete", *OPTIONS)
@@ -94,7 +98,7 @@ def change(
     tx: Transaction, origin: Origin, values: Mapping[str, int | None], now: datetime
 ) -> None:
     """Change these overrides, and retain the others."""
-    put(tx, origin, msgspec.structs.replace(current(tx), **values), now)
+    put(tx, origin, replace(current(tx), **values), now)
 
 
 def _describe_value(value: bool | int | None) -> str:

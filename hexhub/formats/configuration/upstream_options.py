@@ -1,14 +1,13 @@
 """Declares the upstream settings that an administrator can override for the whole cluster.
 
 The variables' bounds, the form, the commands and the effective values derive from `MirrorSettings`.
+`cluster.sh` reads the settings before it installs anything, so use only the standard library.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Annotated, Literal, get_args, get_type_hints
-
-import msgspec
 
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
@@ -50,7 +49,8 @@ class Option:
         return f"{least:,} to {greatest:,}{syntax}"
 
 
-class MirrorSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorSettings:
     """The stored overrides. None means the node's own value. `paused` stops upstream requests."""
 
     paused: bool = False
