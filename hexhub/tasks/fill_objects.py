@@ -41,7 +41,10 @@ UNCONFIRMED_MAX = 5000
 
 
 class FillObjects:
-    """`backfill` is None if this node copies nothing. The scrub adds objects to `reported`."""
+    """`backfill` is None if this node copies nothing. The scrub adds objects to `reported`.
+
+    `unavailable` receives the paths that no member could supply, until they are copied or discarded.
+    """
 
     def __init__(
         self,
@@ -51,12 +54,14 @@ class FillObjects:
         reported: set[bytes],
         may_discard: Callable[[], bool],
         clock: Clock,
+        unavailable: set[str],
     ) -> None:
         self._node = node
         self._backend = backend_of(storage)
         self._layers = layers_of(storage)
         self._backfill = backfill
         self._reported = reported
+        self._unavailable = unavailable
         self._may_discard = may_discard
         self._clock = clock
         self._wake = asyncio.Event()
@@ -110,6 +115,12 @@ class FillObjects:
                     self._wake.set()
 
     async def _step(self) -> None:
+        try:
+            await self._run()
+        finally:
+            self._unavailable -= self._unavailable.difference(self._missing)
+
+    async def _run(self) -> None:
         members = {each.name: each.reachable for each in self._node.members()}
         if members != self._members:
             self._members, self._retry_at = members, 0.0
@@ -176,7 +187,9 @@ class FillObjects:
             left = await _fetch(destination, set(files.values()))
             for path in paths:
                 del self._to_copy[path]
-                if files.get(path) not in left:
+                if files.get(path) in left:
+                    self._unavailable.add(path)
+                else:
                     self._missing.pop(path, None)
             self._retry_at = clock.monotonic() + len(self._missing) / RETRIES_PER_S
 

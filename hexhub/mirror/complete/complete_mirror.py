@@ -59,6 +59,8 @@ class CompleteMirror:
         self._bytes = self._mean_size = 0
         self.mode = mode
         self.coverage = coverage
+        self.unavailable: set[str] = set()
+        """Recorded files that no member could supply, as after the loss of the one that fills."""
         poller.on_finished = coverage.changed.set
 
     def tasks(self) -> list[Task]:
@@ -133,6 +135,7 @@ class CompleteMirror:
         with self._index.store.view() as view:
             stopped = complete_mirror.stop_reason(view)
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
+        pending = min(pending + len(self.unavailable), coverage.files - failed - excluded)
         stopped = stopped if pending or failed else None
         reason = PAUSED if self._index.is_offline() else stopped or self._allowance.obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files

@@ -61,6 +61,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         integrity.missing_fill,
         partial(_may_discard_fill, hub),
         hub.clock,
+        hub.mirror.complete.unavailable if hub.mirror else set(),
     ).task()
     if (migration := hub.files.migration) is not None:
         yield migration.sharing.task()

@@ -87,3 +87,10 @@ async def test_an_outdated_page_undoes_no_command(world):
 async def test_the_upstream_is_healthy_without_a_client(node):
     browser = await administrator(node)
     assert "no requests yet" not in (await browser.get("/admin/upstream")).text
+
+
+async def test_a_file_that_no_member_can_supply_is_pending(node):
+    assert (await status(node)).state == "complete"
+    node.hub.hub.mirror.complete.unavailable.add("tarballs/oak-1.0.0.tar")
+    found = await status(node)
+    assert (found.state, found.pending) == ("filling", 1)

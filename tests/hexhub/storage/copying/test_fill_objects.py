@@ -52,7 +52,10 @@ async def member(hub, tmp_path):
         )
         backfill = components.create_backfill(here.storage, store, here.clock)
         may_discard = Mock(return_value=True)
-        task = FillObjects(node, here.storage, backfill, set(), may_discard, here.clock).task()
+        unavailable = set()
+        task = FillObjects(
+            node, here.storage, backfill, set(), may_discard, here.clock, unavailable
+        ).task()
 
         async def run(after_s=0):
             here.clock.advance(after_s)
@@ -68,6 +71,7 @@ async def member(hub, tmp_path):
                 task=task,
                 run=run,
                 may_discard=may_discard,
+                unavailable=unavailable,
             )
 
 
@@ -108,7 +112,7 @@ async def test_a_lost_file_is_discarded_once_it_can_be_downloaded_again(hub, tmp
         await cache_file(hub, b"requested")
         it.peers[0].reachable = False
         await it.run()
-        assert count_rows(hub) == 2
+        assert (count_rows(hub), len(it.unavailable)) == (2, 1)
 
         it.may_discard.return_value = False
         await it.run(LOST_AFTER_S)
@@ -116,7 +120,7 @@ async def test_a_lost_file_is_discarded_once_it_can_be_downloaded_again(hub, tmp
 
         it.may_discard.return_value = True
         await it.run()
-        assert count_rows(hub) == 1
+        assert (count_rows(hub), it.unavailable) == (1, set())
 
 
 async def test_a_full_member_discards_a_file_only_after_its_last_copy_is_gone(hub, tmp_path):
