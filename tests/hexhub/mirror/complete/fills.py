@@ -1,6 +1,6 @@
 """Drives the complete mirror of in-process hubs."""
 
-from msgspec.structs import replace
+from dataclasses import replace
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
