@@ -178,7 +178,9 @@ def test_node_names_and_data_directories_come_from_the_environment(checkout: Che
     checkout.run("cluster.sh", "start", "--detach", HEXHUB_NODE_NAME="b", PORT=str(free_port()))
     code, output, _ = checkout.run("cluster.sh", "status")
     assert code == 0
-    assert [line.split()[:2] for line in output.splitlines()] == [
+    summary, *nodes = output.splitlines()
+    assert "whether clients can download" in summary  # these stand-ins report no service state
+    assert [line.split()[:2] for line in nodes] == [
         ["a", "healthy"],
         ["b", "healthy"],
     ]
