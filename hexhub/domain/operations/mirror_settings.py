@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict, replace
 from datetime import datetime
+from typing import Any
 
 import msgspec
 
@@ -94,9 +95,7 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     audit.record(tx, origin, "mirror.settings", {"said": summary} | changed, now)
 
 
-def change(
-    tx: Transaction, origin: Origin, values: Mapping[str, int | None], now: datetime
-) -> None:
+def change(tx: Transaction, origin: Origin, values: Mapping[str, Any], now: datetime) -> None:
     """Change these overrides, and retain the others."""
     put(tx, origin, replace(current(tx), **values), now)
 
