@@ -31,7 +31,7 @@ async def test_a_recovered_member_forms_a_new_cluster_and_rejects_former_members
     assert [member.name for member in a.members()] == ["a"]
     assert await a.store.transact(increment, "c") == 3
     b = await members.open("b")
-    with pytest.raises(LinkRefused, match="not part of the cluster"):
+    with pytest.raises(LinkRefused, match="a and b belong to different clusters"):
         await b.streams.dial(a.address, "raft")
     with pytest.raises(NotJoined, match="must leave"):
         await b.join(a.address)
