@@ -274,3 +274,13 @@ async def test_a_blocked_accounts_new_key_has_a_warning_and_can_be_revoked(node,
     revocation = {"token": value["secret"], "client_id": oauth_clients.SETUP.client_id}
     assert (await node.hub.nobody.post("/api/oauth/revoke", revocation)).status == 200
     assert (await node.hub.nobody.get("/api/users/me", Authorization=value["secret"])).status == 401
+
+
+async def test_only_rebar3_receives_the_cause_as_an_uncached_tarball(node, key):
+    await block(node)
+    path, rebar3 = "/repos/acme/tarballs/core-1.0.0.tar", "hex_core/0.12.0 (rebar3/3.28.0) (httpc)"
+    tarball = await key.get(path, User_Agent=rebar3)
+    assert (tarball.status, tarball.headers["cache-control"]) == (200, "no-store")
+    assert b"SIGN IN TO THE HUB WITH SSO" in tarball.body
+    assert (await key.get(path)).status == 403
+    assert (await key.get("/repos/acme/packages/core", User_Agent=rebar3)).status == 403
