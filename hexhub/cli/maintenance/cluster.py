@@ -35,6 +35,7 @@ JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""
 REOPEN_S = 60.0
 WAIT_S = 3600
+CANCEL_S = 10
 
 skip_copy = click.option(
     "--skip-copy",
@@ -226,7 +227,7 @@ def _reopens(options: Options, is_pending: Callable[[dict[str, Any]], object]) -
 
 
 @cluster.command("drain")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
+@click.option("--yes", is_flag=True, help="Do not wait on a terminal.")
 @as_json
 @click.pass_obj
 def drain(options: Options, yes: bool, as_json: bool) -> None:
@@ -234,16 +235,19 @@ def drain(options: Options, yes: bool, as_json: bool) -> None:
 
     The node fails /health/read and /health/ready and hands over leadership, but keeps serving and
     voting. It stays drained after a restart, until `hexhub cluster undrain`. Draining the last
-    voter in service prompts on a terminal, and prints a warning otherwise.
+    voter in service prints a warning. On a terminal, it first waits 10 seconds for Ctrl-C.
     """
     # Without --node, the hub refuses the request below, whichever member this one reaches.
     if not yes and deleting.at_terminal() and (options.node or not options.is_remote):
         state = read_state(options)
         if state.get("voters_in_service") == [state["node"]]:
-            question = (
-                f"{state['node']} is the last voter in service, so clients will fail. Drain it?"
+            # A prompt would stop an unattended script that has a terminal, as under `ssh -t`.
+            click.echo(
+                f"{state['node']} is the last voter in service, so clients will fail. "
+                f"Draining it in {CANCEL_S} seconds; press Ctrl-C to cancel.",
+                err=True,
             )
-            deleting.confirm(question, abort=True)
+            time.sleep(CANCEL_S)
     value = options.request("POST", "/cluster/drain", timeout_s=REOPEN_S)
     text = f"{value['node']} is drained"
     if value["leader"] == value["node"]:

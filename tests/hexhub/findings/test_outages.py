@@ -97,13 +97,18 @@ async def test_every_interface_leads_with_the_same_answers(node):
 
 
 @pytest.mark.parametrize(
-    ("typed", "options", "is_drained"),
-    [("n\n", (), False), ("y\n", (), True), ("", ("--yes",), True)],
+    ("interrupt", "options", "is_drained"),
+    [(KeyboardInterrupt, (), False), (None, (), True), (KeyboardInterrupt, ("--yes",), True)],
 )
-async def test_draining_the_last_voter_prompts_on_a_terminal(node, typed, options, is_drained):
-    with patch("hexhub.cli.framework.deleting.at_terminal", return_value=True):
-        output = await node("cluster", "drain", *options, stdin=typed)
-    assert ("is the last voter in service" in output.err) == bool(typed)
+async def test_draining_the_last_voter_can_be_canceled_on_a_terminal_but_needs_no_input(
+    node, interrupt, options, is_drained
+):
+    with (
+        patch("hexhub.cli.framework.deleting.at_terminal", return_value=True),
+        patch("hexhub.cli.maintenance.cluster.time", **{"sleep.side_effect": interrupt}),
+    ):
+        output = await node("cluster", "drain", *options, stdin="")
+    assert ("is the last voter in service" in output.err) == (not options)
     assert (output.code == 0, node.hub.hub.node.drained) == (is_drained, is_drained)
 
 
