@@ -84,12 +84,14 @@ def status(
     This reads whole tables, so call it on a thread.
     """
     exact, by_address = _scim_control(view, issuer)
+    has_scim_token = scim_token.current(view) is not None
+    by_address = by_address if has_scim_token else {}  # no deactivation can arrive
     uncontrolled, administrators = _uncontrolled(view, issuer, exact, by_address)
     unchecked = _by_name(_unchecked(view, issuer, root, now)) if rechecks else []
     unrenewed = dict(_unrenewed(view, unchecked if rechecks else None))
     # Users with a failing re-check have their own list.
     covered = {each.name for each in unchecked}
-    if scim_token.current(view) is not None:
+    if has_scim_token:
         covered.update(exact, by_address)
     unmanaged = () if sso_confirmation.duration(view) else unrenewed.keys() - covered
     return replace(
@@ -111,7 +113,7 @@ def status(
             Entry(row.username, f"suspended by {' and '.join(row.suspended_by)}")
             for row in deleted_accounts.list_suspended(view)
         ),
-        address_conflicts=_by_name(_conflicts(view, issuer, by_address)),
+        address_conflicts=_by_name(_conflicts(view, issuer, exact, by_address)),
         unmanaged_accounts=_by_name(Entry(name, unrenewed[name]) for name in unmanaged),
     )
 
@@ -247,9 +249,10 @@ def _other_login(view: View, leaver: ScimUser) -> ScimUser | None:
     return next((each for each in active if each.created_at <= leaver.updated_at), None)
 
 
-def _conflicts(view: View, issuer: str, suspended_by: dict[str, ScimUser]) -> Iterator[Entry]:
-    rows, urls = list(view.scan(ScimUser)), providers.urls(view, issuer)
-    exact = {each.username for row in rows for each in scim.matches(view, urls, row)}
+def _conflicts(
+    view: View, issuer: str, exact: set[str], suspended_by: dict[str, ScimUser]
+) -> Iterator[Entry]:
+    rows = list(view.scan(ScimUser))
     counts = Counter(row.address_match for row in rows if row.is_active)
     owners = {row.address_match: row for row in rows if row.is_active}
     for row in rows:

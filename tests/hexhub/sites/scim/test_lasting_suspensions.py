@@ -6,6 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hexhub.domain.accounts import emails, suspension, users
+from hexhub.domain.core import scim_token
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.findings.sso import check_deprovisioning
@@ -55,6 +57,14 @@ async def test_an_account_from_before_sso_leaves_and_returns_with_its_directory_
     assert await works(olaf)
     with scim.hub.hub.store.view() as view:
         assert [*view.scan(Identity), *view.scan(ScimAccount)] == []
+
+
+async def test_no_suspension_is_promised_without_a_scim_token(scim):
+    await scim.hub.user("olaf", address=ADDRESS)
+    await scim.add("olaf", "1")
+    assert "suspends it" in (await listed(scim, "uncontrolled_accounts"))["olaf"]
+    await scim.hub.hub.store.transact(scim_token.replace, OPERATOR, None, scim.hub.hub.now())
+    assert "suspends it" not in (await listed(scim, "uncontrolled_accounts"))["olaf"]
 
 
 async def test_each_source_lifts_only_its_own_suspension(scim):
