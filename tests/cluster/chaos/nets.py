@@ -52,8 +52,7 @@ def may_make_namespaces() -> bool:
     name = f"hx{os.getpid()}t"
     try:
         ip("netns", "add", name)
-        ip("link", "add", name, "type", "bridge")
-        ip("link", "del", name)
+        ip("-n", name, "link", "add", name, "type", "bridge")
     except subprocess.CalledProcessError:
         return False
     finally:
@@ -63,7 +62,11 @@ def may_make_namespaces() -> bool:
 
 
 class Namespaces:
-    """A bridge, and a namespace on it for each member."""
+    """A bridge, and a namespace on it for each member.
+
+    The bridge has its own namespace too, because Chromium aborts the requests of concurrent tests
+    when an interface appears or changes in its namespace.
+    """
 
     _made = itertools.count()
 
@@ -71,17 +74,21 @@ class Namespaces:
         # The kernel takes a namespace apart after `ip netns del` has answered: no name comes twice.
         self.id = f"hx{os.getpid() % 10000}{chr(ord('a') + next(self._made) % 26)}"
         self.fleet = fleet
-        self.bridge = f"{self.id}b"
+        self.bridge = f"{self.id}-br"
+
+    def link(self, *words: str) -> None:
+        ip("-n", self.bridge, "link", *words)
 
     async def make(self) -> None:
-        ip("link", "add", self.bridge, "type", "bridge")
-        ip("link", "set", self.bridge, "up")
+        ip("netns", "add", self.bridge)
+        self.link("add", self.bridge, "type", "bridge")
+        self.link("set", self.bridge, "up")
         for at, name in enumerate(self.fleet.names):
             space, outer, inner = f"{self.id}{name}", self.outer(name), f"{self.id}{name}i"
             ip("netns", "add", space)
-            ip("link", "add", outer, "type", "veth", "peer", "name", inner)
-            ip("link", "set", outer, "master", self.bridge, "up")
-            ip("link", "set", inner, "netns", space)
+            self.link("add", outer, "type", "veth", "peer", "name", inner)
+            self.link("set", outer, "master", self.bridge, "up")
+            self.link("set", inner, "netns", space)
             ip("-n", space, "addr", "add", f"10.77.0.{at + 1}/24", "dev", inner)
             ip("-n", space, "link", "set", inner, "up")
             ip("-n", space, "link", "set", "lo", "up")
@@ -92,10 +99,10 @@ class Namespaces:
         return f"{self.id}{name}o"
 
     def cut(self, name: str) -> None:
-        ip("link", "set", self.outer(name), "down")
+        self.link("set", self.outer(name), "down")
 
     def mend(self, name: str) -> None:
-        ip("link", "set", self.outer(name), "up")
+        self.link("set", self.outer(name), "up")
 
     def block_inbound(self, name: str) -> None:
         self._routes("add", name)
@@ -110,13 +117,9 @@ class Namespaces:
                 ip("-n", f"{self.id}{other}", "route", verb, "blackhole", host)
 
     async def remove(self) -> None:
-        for name in self.fleet.names:
+        for space in (self.bridge, *(f"{self.id}{name}" for name in self.fleet.names)):
             with suppress(subprocess.CalledProcessError):
-                ip("link", "del", self.outer(name))
-            with suppress(subprocess.CalledProcessError):
-                ip("netns", "del", f"{self.id}{name}")
-        with suppress(subprocess.CalledProcessError):
-            ip("link", "del", self.bridge)
+                ip("netns", "del", space)
 
 
 class Proxies:
