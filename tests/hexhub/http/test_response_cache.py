@@ -13,6 +13,7 @@ from itertools import accumulate, chain
 from pathlib import Path
 
 import pytest
+from aiohttp.http_parser import SINGLETON_HEADERS
 from aiohttp.web import ServerRunner, TCPSite
 from hypothesis import given, settings, strategies as st
 
@@ -187,18 +188,26 @@ HEADERS = st.sampled_from(
 )
 
 
+def repeats_singleton(lines: list[str]) -> bool:
+    names = [line.lower().partition(":")[0] for line in lines]
+    return any(names.count(name) > 1 for name in SINGLETON_HEADERS)
+
+
 @st.composite
 def requests(draw: st.DrawFn) -> bytes:
+    """A valid request. One that repeats a singleton header belongs to `no_requests`."""
     method = draw(st.sampled_from(["GET", "GET", "GET", "HEAD", "POST"]))
-    return head(method, draw(PATHS), *draw(st.lists(HEADERS, max_size=4)))
+    lines = st.lists(HEADERS, max_size=4).filter(lambda each: not repeats_singleton(each))
+    return head(method, draw(PATHS), *draw(lines))
 
 
 @st.composite
 def no_requests(draw: st.DrawFn) -> bytes:
     """Bytes that are no HTTP. Alone: what aiohttp makes of others beside them is a matter of time."""
-    method, invalid = draw(
-        st.sampled_from([("get", "A: b"), ("GET", "Bad header"), ("GET", " a: b")])
-    )
+    repeated = ("User-Agent: x", "Content-Length: 0", "Content-Type: application/json")
+    faults = [("get", "A: b"), ("GET", "Bad header"), ("GET", " a: b")]
+    faults += [("GET", f"{line}\r\n{line}") for line in repeated]
+    method, invalid = draw(st.sampled_from(faults))
     return head(method, draw(PATHS), *draw(st.lists(HEADERS, max_size=2)), invalid)
 
 
@@ -277,7 +286,7 @@ def test_a_response_is_reused_only_for_equivalent_headers(loop, path, variants):
         )
 
 
-@settings(max_examples=30, deadline=None, derandomize=True)
+@settings(max_examples=60, deadline=None, derandomize=True)
 @given(no_requests())
 def test_malformed_requests_get_identical_responses_in_every_mode(loop: Loop, sent: bytes) -> None:
     loop.all(sent, last=b"")
