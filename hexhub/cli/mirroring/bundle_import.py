@@ -28,6 +28,7 @@ from hexhub.cli.mirroring.bundle_batches import Transfer
 from hexhub.cli.mirroring.mirror import (
     file_result,
     label_results,
+    list_records,
     mirror,
     progress,
     report_results,
@@ -127,6 +128,9 @@ def _import_section(
             raise
         # The export cannot supply the public key, or it would verify itself.
         return [file_result("*", "failed", f"{error}: add it first with `hexhub vendor add`")]
+    # Every export has all removals. This precedes the lists, which also record the new ones.
+    earlier = list_records(options, query, "removed") if section.removals else ()
+    known = {(row["name"], row["version"]) for row in earlier}
     # Retained tarballs are not imported: no signed file has their checksums.
     rows = [row for row in section.files if not row.get("removed_at")]
     results, superseded = [], set[str]()
@@ -140,7 +144,11 @@ def _import_section(
             superseded |= _subjects_listed_in(row["path"])
     results += _import_facts(options, query, section.facts)
     results += bundle_advisories.import_records(options, query, section.advisories)
-    return results + [_import_removal(options, query, *each) for each in section.removals]
+    for name, version, at in section.removals:
+        results.append(result := _import_removal(options, query, name, version, at))
+        if result["status"] == "removed":
+            result["known"] = (name, version) in known
+    return results
 
 
 def _import_source(options: Options, row: dict[str, Any], data: Upload | str) -> dict[str, Any]:

@@ -218,7 +218,8 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
     if precedence.is_general(rule):
         return match
     if not found.matched:
-        if found.suggestions or not await _is_listed_upstream(hub, rule):
+        is_unknown = found.suggestions or not await _is_listed_upstream(hub, rule)
+        if is_unknown and not _was_removed_upstream(hub, rule):
             match.warn(f"{_title(rule)} matches no known package", found.suggestions)
     elif not targets:
         match.suggestions.append(str(found.matched[0]))
@@ -249,6 +250,12 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
             names = abbreviate([str(each) for each in targets])
             match.warn(f"{_title(rule)} applies only to {names}", missed)
     return match
+
+
+def _was_removed_upstream(hub: Hub, rule: Rule) -> bool:
+    """Whether a `deny` rule names a removed package. Malware often resembles another's name."""
+    mirror = hub.upstreams.mirror(rule.repository)
+    return bool(mirror and rule.kind == "deny" and mirror.facts.get(rule.pattern.lower()).removals)
 
 
 async def _is_listed_upstream(hub: Hub, rule: Rule) -> bool:

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from enum import StrEnum, auto
 from itertools import chain
 
 from hexhub.domain.rules import precedence
 from hexhub.domain.rules.precedence import RuleSet
-from hexhub.errors import HubError, NotFound, NotLicensed, RefusedByRule
+from hexhub.errors import HubError, NotFound, NotLicensed, RefusedByRule, Unreachable
 from hexhub.formats.configuration import rule_names
 from hexhub.formats.repository.resource_path import Resource
 from hexhub.http import responses
@@ -32,6 +32,7 @@ ADVICE = (
 )
 """Hex lifts its own cooldown for a locked release that has an advisory, but cannot see the advisory
 of an omitted release. It would then skip a recent fix, and downgrade."""
+UNLISTED = "The upstream had no package named {name} on {at:%Y-%m-%d}. Check the name"
 
 
 class Kind(StrEnum):
@@ -117,11 +118,14 @@ async def _decide(call: Call, wanted: Resource, error: HubError) -> Refusal:
     if deny is not None:
         text = rule_names.with_reason(f"{name} is blocked by the rule '{deny.id}'", deny.reason)
         return Refusal(Kind.DENIED, text, True, deny.kind)
-    if (is_absent or await _is_unlisted(call, wanted)) and await _was_removed(call, wanted):
+    unlisted_at = None if is_absent else await _unlisted_at(call, wanted, error)
+    if (is_absent or unlisted_at) and await _was_removed(call, wanted):
         return Refusal(Kind.REMOVED, f"{name} was removed from the repository", True)
     if not is_absent:
         if wanted.version or not rules.denying_any_version(name):
-            return Refusal(Kind.UNAVAILABLE)
+            # The status remains, because the upstream may have published the name since.
+            hint = unlisted_at and UNLISTED.format(name=name, at=unlisted_at)
+            return Refusal(Kind.UNAVAILABLE, hint)
         # The client's entry may list a denied version, and the hub has none to filter.
         text = f"{name} cannot be looked up now, and a deny rule may block its cached versions"
         return Refusal(Kind.UNAVAILABLE, text, True)
@@ -139,15 +143,17 @@ def _rules_for(call: Call, name: str) -> RuleSet:
     return NO_RULES if is_exempt else rules
 
 
-async def _is_unlisted(call: Call, wanted: Resource) -> bool:
-    """Whether the cached lists prove an upstream entry's absence, so that an outage cannot hide it."""
+async def _unlisted_at(call: Call, wanted: Resource, error: HubError) -> datetime | None:
+    """When the cached lists proved an upstream entry's absence, which an outage cannot hide."""
     mirror, name = call.hub.upstreams.mirror(archives.repository(call)), wanted.name
-    if mirror is None or wanted.version or not mirror.facts.get(name).removals:
-        return False
-    with suppress(HubError):  # partial or contradictory lists prove nothing
-        lists = await mirror.verified.cached_lists()
-        return lists is not None and lists.package(name) is None
-    return False
+    if mirror is None or wanted.version:
+        return None
+    # After a storage failure, reading the lists would probably repeat the wait.
+    if isinstance(error, Unreachable) or mirror.facts.get(name).removals:
+        with suppress(HubError):  # partial or contradictory lists prove nothing
+            lists = await mirror.verified.cached_lists()
+            return lists.as_of if lists is not None and lists.package(name) is None else None
+    return None
 
 
 async def _was_removed(call: Call, wanted: Resource) -> bool:

@@ -277,3 +277,39 @@ async def test_the_gate_names_the_date_of_offline_data(world, node, offline, mon
         day = mirror_transfers.state(view).newest.created_at.date()
     assert day > mirror_of(offline).index.get("packages/oak").validated_at.date()
     assert f"removals after {day} may be missing" in report.body.decode()
+
+
+async def test_an_import_lists_only_the_new_removals(world, node, offline):
+    await output(offline, "import", file := await export(world, node, "full.tar"))
+    for name, count in (("ash", 0), ("elm", 1)):
+        world.upstream.remove(name, "1.1.0")
+        file = await week(world, node, f"{name}.tar", file)
+        text = (await offline("mirror", "import", file)).out
+        listed = [line.split()[0] for line in text.splitlines() if line.startswith("tarballs/")]
+        assert listed == [f"tarballs/{name}-1.1.0.tar"]
+        assert ("already had 1 of the removals" in text) == bool(count)
+    repeated = await output(offline, "import", file)
+    assert [row["known"] for row in repeated["files"] if row["status"] == "removed"] == [True] * 2
+
+
+async def test_a_mistyped_name_is_explained_offline(world, node, offline):
+    await output(offline, "import", await export(world, node, "full.tar"))
+    for route in ("/repo", ""):
+        entry = await offline.hub.nobody.get(f"{route}/packages/oka")
+        assert entry.status == 503
+        assert "had no package named oka on " in entry.headers["x-hex-message"]
+    await output(offline, "evict", "elm")
+    listed = await offline.hub.nobody.get("/packages/elm")
+    assert (listed.status, "x-hex-message" in listed.headers) == (503, False)
+
+
+async def test_denying_a_removed_package_prints_no_warning_about_its_name(world, node):
+    world.upstream.publish("elmm", "1.0.0")
+    assert (await request(node, "/repo/packages/elm")).status == 200
+    await follow(world, node)
+    world.upstream.remove("elmm", "1.0.0")
+    await follow(world, node, minutes=5)
+    await follow(world, node)
+    for name, is_unknown in (("elmm", False), ("ellm", True)):
+        denied = await node("rules", "deny", name)
+        assert (denied.code, "matches no known package" in denied.err) == (0, is_unknown)
