@@ -286,10 +286,9 @@ def status(*, as_json: bool) -> int:
     elif not found:
         print("no node runs from this checkout")
     else:
-        print(
-            *_describe_service({node.name: cluster for node, _, cluster in found if cluster}),
-            sep="\n",
-        )
+        # Scripts expect one line for each node on standard output.
+        views = _describe_service({node.name: cluster for node, _, cluster in found if cluster})
+        print(*views, sep="\n", file=sys.stderr)
         for node, health, cluster in found:
             process = f"{node.url}  pid {node.pid}  " if node.pid else ""
             print(

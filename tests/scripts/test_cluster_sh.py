@@ -176,11 +176,10 @@ def test_node_names_and_data_directories_come_from_the_environment(checkout: Che
     checkout.run("cluster.sh", "start", "--detach", NODE_NAME="a", DATA_DIR="my/a")
     assert (checkout.root / "my" / "a" / "hexhub.log").exists()
     checkout.run("cluster.sh", "start", "--detach", HEXHUB_NODE_NAME="b", PORT=str(free_port()))
-    code, output, _ = checkout.run("cluster.sh", "status")
+    code, output, summary = checkout.run("cluster.sh", "status")
     assert code == 0
-    summary, *nodes = output.splitlines()
     assert "whether clients can download" in summary  # these stand-ins report no service state
-    assert [line.split()[:2] for line in nodes] == [
+    assert [line.split()[:2] for line in output.splitlines()] == [
         ["a", "healthy"],
         ["b", "healthy"],
     ]

@@ -49,9 +49,10 @@ def seen(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 @pytest.mark.usefixtures("seen")
 def test_a_killed_member_is_listed_as_stopped(capsys: pytest.CaptureFixture[str]) -> None:
     assert nodes.status(as_json=False) == 1
-    first, *lines = capsys.readouterr().out.splitlines()
-    assert first == "Clients can download. Clients cannot publish (no quorum)."
-    assert [line.split()[:2] for line in lines] == [["a", "healthy"], ["b", "stopped"]]
+    output = capsys.readouterr()
+    assert output.err == "Clients can download. Clients cannot publish (no quorum).\n"
+    rows = [line.split()[:2] for line in output.out.splitlines()]
+    assert rows == [["a", "healthy"], ["b", "stopped"]]
     assert nodes.status(as_json=True) == 1
     found = json.loads(capsys.readouterr().out)
     assert [(node["name"], node["health"]) for node in found] == [
@@ -67,7 +68,7 @@ def test_status_reports_missing_peers_and_rejected_connections(
     seen["waits_for"] = "2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
     seen["refused"] = {"10.0.0.2:5000": "the other end holds another secret"}
     assert nodes.status(as_json=False) == 0
-    assert [line.strip() for line in capsys.readouterr().out.splitlines()[2:]] == [
+    assert [line.strip() for line in capsys.readouterr().out.splitlines()[1:]] == [
         "waits for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node",
         "no link with the node at 10.0.0.2:5000: the other end holds another secret",
     ]

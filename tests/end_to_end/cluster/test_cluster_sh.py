@@ -142,9 +142,8 @@ def test_three_nodes_join_and_leave_a_cluster(checkout: Checkout) -> None:
     until(lambda: members(checkout) == dict.fromkeys(NAMES, 3), "all know all")
     shown = checkout.run("status")
     assert shown.returncode == 0
-    first, *rows = shown.stdout.splitlines()
-    assert first == "Clients can download and publish."
-    assert sorted(line.split()[2] for line in rows) == [
+    assert shown.stderr == "Clients can download and publish.\n"
+    assert sorted(line.split()[2] for line in shown.stdout.splitlines()) == [
         "follower",
         "follower",
         "leader",
