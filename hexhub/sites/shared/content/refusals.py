@@ -124,7 +124,7 @@ async def _decide(call: Call, wanted: Resource, error: HubError) -> Refusal:
     if not is_absent:
         if wanted.version or not rules.denying_any_version(name):
             # The status remains, because the upstream may have published the name since.
-            hint = unlisted_at and UNLISTED.format(name=name, at=unlisted_at)
+            hint = UNLISTED.format(name=name, at=unlisted_at) if unlisted_at else None
             return Refusal(Kind.UNAVAILABLE, hint)
         # The client's entry may list a denied version, and the hub has none to filter.
         text = f"{name} cannot be looked up now, and a deny rule may block its cached versions"
