@@ -38,7 +38,6 @@ from hexhub.cli.mirroring.mirror import (
     format_size,
     is_public_disabled,
     label_results,
-    list_records,
     mirror,
     progress,
     select_upstream,
@@ -97,6 +96,8 @@ def mirror_export(
                 if _is_index(row)
                 or complete.add(bundle.folder_of(name) + row["path"], row["sha256"])
             ]
+            for row in section.get("removed", ()):
+                row["repeated"] = not complete.add(f"{name}/{row['name']}", row["version"])
     # Not in the manifest, because the name may be withheld.
     omitted = evicted + [
         row
@@ -228,7 +229,7 @@ def _section(
         and result["why"]
     ]
     _backdate_lists(rows, refreshed)
-    removed, facts = (list_records(options, query, each) for each in ("removed", "facts"))
+    removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
     facts = [row for row in facts if row["flags"] or row["listing"]]
     section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
     return section | {
@@ -296,6 +297,15 @@ def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[
     for row in rows:
         if row["path"] in bundle.LISTS:
             row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
+
+
+def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
+    try:
+        return options.request("GET", f"/mirror/{kind}", query=query)
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        return []  # an earlier release; an import also reads the marks of its retained tarballs
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:

@@ -28,7 +28,6 @@ from hexhub.cli.mirroring.bundle_batches import Transfer
 from hexhub.cli.mirroring.mirror import (
     file_result,
     label_results,
-    list_records,
     mirror,
     progress,
     report_results,
@@ -128,9 +127,6 @@ def _import_section(
             raise
         # The export cannot supply the public key, or it would verify itself.
         return [file_result("*", "failed", f"{error}: add it first with `hexhub vendor add`")]
-    # Every export has all removals. This precedes the lists, which also record the new ones.
-    earlier = list_records(options, query, "removed") if section.removals else ()
-    known = {(row["name"], row["version"]) for row in earlier}
     # Retained tarballs are not imported: no signed file has their checksums.
     rows = [row for row in section.files if not row.get("removed_at")]
     results, superseded = [], set[str]()
@@ -146,8 +142,8 @@ def _import_section(
     results += bundle_advisories.import_records(options, query, section.advisories)
     for name, version, at in section.removals:
         results.append(result := _import_removal(options, query, name, version, at))
-        if result["status"] == "removed":
-            result["known"] = (name, version) in known
+        if result["status"] == "removed" and (name, version) in section.repeated:
+            result["repeated"] = True
     return results
 
 
@@ -181,7 +177,9 @@ class Section:
     removals: list[tuple[str, str, str]]
     facts: list[Any]
     stale: int
-    advisories: object = None
+    advisories: object
+    repeated: set[tuple[str, str]]
+    """The removals that the export named by `--since` had too."""
 
     @property
     def has_tls_only(self) -> bool:
@@ -230,7 +228,8 @@ def _read_section(section: Any) -> Section:
         for row in rows
         if (at := row.get("removed_at"))
     }
-    removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
+    listed = section.get("removed", ())
+    removals |= {(row["name"], row["version"]): row["at"] for row in listed}
     removed = [(name, version, at) for (name, version), at in removals.items()]
     return Section(
         sorted(rows, key=bundle.export_order),
@@ -238,6 +237,7 @@ def _read_section(section: Any) -> Section:
         list(section.get("facts", ())),
         len(section.get("stale", ())),
         section.get("advisories"),
+        {(row["name"], row["version"]) for row in listed if row.get("repeated")},
     )
 
 

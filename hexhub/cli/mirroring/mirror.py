@@ -245,16 +245,6 @@ def upstream_query(upstream: str) -> dict[str, str]:
     return {} if upstream == PUBLIC else {"upstream": upstream}
 
 
-def list_records(options: Options, query: Mapping[str, str], kind: str) -> Any:
-    """Return an upstream's `removed` releases or its `facts`. Raises Failed."""
-    try:
-        return options.request("GET", f"/mirror/{kind}", query=query)
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        return []  # an earlier release; an import also reads the marks of its retained tarballs
-
-
 def label_results(upstream: str, results: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Prefix the paths of a named upstream, as its URL on the hub does."""
     prefix = "" if upstream == PUBLIC else f"upstreams/{upstream}/"
@@ -358,11 +348,12 @@ def report_results(
     counts = Counter(row["status"] for row in results) + (unlisted or Counter())
     total = counts.total()
     problems = [row for row in results if row["status"] not in ("had", "fetched")]
-    lines = [(row["path"], row["status"], row["why"]) for row in problems if not row.get("known")]
+    shown = [row for row in problems if not row.get("repeated")]
+    lines = [(row["path"], row["status"], row["why"]) for row in shown]
     sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
     text = f"{total} files requested: {sums or 'nothing'}"
-    if known := len(problems) - len(lines):
-        text += f"\nThe hub already had {known} of the removals, which only --json lists."
+    if repeated := len(problems) - len(shown):
+        text += f"\nAn earlier transfer had {repeated} of the removals, which only --json lists."
     if lines:
         text = format_table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
     value = {"requested": total, "wanted": total, **counts, "files": results}

@@ -284,12 +284,13 @@ async def test_an_import_lists_only_the_new_removals(world, node, offline):
     for name, count in (("ash", 0), ("elm", 1)):
         world.upstream.remove(name, "1.1.0")
         file = await week(world, node, f"{name}.tar", file)
-        text = (await offline("mirror", "import", file)).out
-        listed = [line.split()[0] for line in text.splitlines() if line.startswith("tarballs/")]
-        assert listed == [f"tarballs/{name}-1.1.0.tar"]
-        assert ("already had 1 of the removals" in text) == bool(count)
-    repeated = await output(offline, "import", file)
-    assert [row["known"] for row in repeated["files"] if row["status"] == "removed"] == [True] * 2
+        for _ in range(2):  # an interrupted import is repeated
+            text = (await offline("mirror", "import", file)).out
+            listed = [line.split()[0] for line in text.splitlines() if line.startswith("tarballs/")]
+            assert listed == [f"tarballs/{name}-1.1.0.tar"]
+            assert ("An earlier transfer had 1 of the removals" in text) == bool(count)
+    rows = (await output(offline, "import", file))["files"]
+    assert [row.get("repeated") for row in rows if row["status"] == "removed"] == [True, None]
 
 
 async def test_a_mistyped_name_is_explained_offline(world, node, offline):
