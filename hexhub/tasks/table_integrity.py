@@ -18,6 +18,9 @@ from hexhub.runtime.task_runner import Task
 INTERVAL_S = 3600.0
 POLL_S = 300.0
 FIRST_S = 60.0
+ATTEMPTS = 2
+"""A backup or a large write can enlarge the memory map, which interrupts a check. The map doubles,
+so that rarely happens twice."""
 
 
 def tasks(node: Node, reopen: asyncio.Event) -> Iterator[Task]:
@@ -37,9 +40,11 @@ def tasks(node: Node, reopen: asyncio.Event) -> Iterator[Task]:
 
 async def check(node: Node) -> None:
     """Verify and compare the tables of all members. Raises ClusterError if this node's failed."""
-    comparison = await node.integrity.compare(_supports_comparison)
-    if reason := comparison.skipped.get(node.settings.name):
-        raise ClusterError(f"the tables of this node were not checked: {reason}")
+    for _ in range(ATTEMPTS):
+        comparison = await node.integrity.compare(_supports_comparison)
+        if not (reason := comparison.skipped.get(node.settings.name)):
+            return
+    raise ClusterError(f"the tables of this node were not checked: {reason}")
 
 
 async def _check_if_due(node: Node) -> None:
