@@ -3,6 +3,7 @@
 import http.client
 import random
 import socket
+import subprocess
 from contextlib import contextmanager
 
 import pytest
@@ -94,5 +95,7 @@ def test_mix_publishes_after_a_refusal_that_prompts_for_the_second_factor(node, 
     with mix.start(project, "hex.user", "auth") as process:
         account.let_in(shown_address(process))
         process.communicate(timeout=WAIT_S)
-    mix.shell(project, f"echo {account.code} | mix hex.publish --yes")
+    with mix.start(project, "hex.publish", "--yes", stdin=subprocess.PIPE) as process:
+        output = account.enter_codes(process)
+        assert (process.wait(WAIT_S), "OTP code" in output) == (0, True), output
     assert node.request("GET", "/api/packages/acorn/releases/1.0.0").json()["has_docs"]

@@ -26,6 +26,19 @@ class Account:
     def code(self) -> str:
         return pyotp.TOTP(self.secret).now()
 
+    def enter_codes(self, process: subprocess.Popen[str]) -> str:
+        """Answer each prompt for the second factor, and return the output.
+
+        A code from before the client's start could expire before its last upload.
+        """
+        output = ""
+        while character := process.stdout.read(1):
+            output += character
+            if output.endswith(": ") and "OTP code" in output.rpartition("\n")[2]:
+                print(self.code, file=process.stdin, flush=True)
+                output += "\n"
+        return output
+
     def let_in(self, address: str) -> None:
         """Open the address that a client shows, and agree to everything."""
         page = self.browser.get(address)

@@ -70,13 +70,13 @@ class Mix:
         other._environment = self._environment | dict(variables)
         return other
 
-    def start(self, directory: Path, *arguments: str) -> Started:
+    def start(self, directory: Path, *arguments: str, stdin: int = subprocess.DEVNULL) -> Started:
         """Begin `mix ARGUMENTS`, which waits for something; both of its streams are its output."""
         return Started(
             ["mix", *arguments],
             cwd=directory,
             env=self._environment,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
