@@ -26,7 +26,7 @@ from cluster.consensus import snapshots
 from cluster.errors import Conflict, Damaged
 from cluster.maintenance import recovery
 from cluster.storage import state_machine
-from cluster.storage.environment import DATA
+from cluster.storage.environment import DATA, CheckInterrupted
 from cluster.storage.rows import RowReader
 from cluster.storage.state import build_state
 from cluster.store import Change, Store
@@ -117,7 +117,10 @@ class Exporter(Generic[T]):
         `commit` must commit any write. A change is visible shortly before it is announced, and a
         later commit proves that all announcements have arrived. Raises Conflict or Damaged.
         """
-        await self._store.check_rows()
+        try:
+            await self._store.check_rows()
+        except CheckInterrupted:  # a write doubled the memory map, which rarely happens twice
+            await self._store.check_rows()
         for _ in range(ATTEMPTS):
             for _ in range(2):  # the second pass reads the changes made during the first
                 await self._in_thread(lambda: self._refresh(None))

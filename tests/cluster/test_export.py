@@ -9,7 +9,8 @@ import pytest
 from cluster import export, restore
 from cluster.consensus import history
 from cluster.export import END, START, Exporter, write_snapshot
-from cluster.storage import log_entries
+from cluster.storage import file_check, log_entries
+from cluster.storage.environment import CheckInterrupted
 from tests.cluster.tables import Book, Note, increment, put
 
 
@@ -126,3 +127,23 @@ async def test_tables_of_a_newer_release_are_exported(node):
         await node.store.propose(log_entries.Commit((), (), writes), deadline)
         result = await exports.checked()
         assert (b"later\0a\0" in dict(result.description)) == bool(value)
+
+
+@pytest.mark.parametrize("interruptions", [1, 2])
+async def test_a_check_that_the_growth_of_the_map_interrupts_is_repeated_once(
+    node, monkeypatch, interruptions
+):
+    remaining, check = iter(range(interruptions)), file_check.check
+
+    def check_during_growth(path, **options):
+        if next(remaining, None) is not None:
+            node.store._state._env._grow()
+        return check(path, **options)
+
+    monkeypatch.setattr(file_check, "check", check_during_growth)
+    await node.store.transact(change, 0, 10)
+    if interruptions == 1:
+        assert (await Exports(node).checked()).chunks
+    else:
+        with pytest.raises(CheckInterrupted):
+            await Exports(node).checked()
