@@ -41,10 +41,13 @@ class Consent:
 
 def confirm(question: str, *, abort: bool = False) -> bool:
     """Ask a yes-or-no question, and name the hub if it is remote. `abort` raises Abort for no."""
+    return click.confirm(with_hub_url(question), abort=abort, err=True)
+
+
+def with_hub_url(text: str) -> str:
+    """Prefix a remote hub's URL, so that the user notices a command for the wrong hub."""
     options = click.get_current_context().find_object(Options)
-    if options is not None and options.is_remote:
-        question = f"[{options.hub_url}] {question}"
-    return click.confirm(question, abort=abort, err=True)
+    return f"[{options.hub_url}] {text}" if options is not None and options.is_remote else text
 
 
 def at_terminal() -> bool:

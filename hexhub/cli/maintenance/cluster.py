@@ -242,11 +242,11 @@ def drain(options: Options, yes: bool, as_json: bool) -> None:
         state = read_state(options)
         if state.get("voters_in_service") == [state["node"]]:
             # A prompt would stop an unattended script that has a terminal, as under `ssh -t`.
-            click.echo(
+            notice = (
                 f"{state['node']} is the last voter in service, so clients will fail. "
-                f"Draining it in {CANCEL_S} seconds; press Ctrl-C to cancel.",
-                err=True,
+                f"Draining it in {CANCEL_S} seconds; press Ctrl-C to cancel."
             )
+            click.echo(deleting.with_hub_url(notice), err=True)
             time.sleep(CANCEL_S)
     value = options.request("POST", "/cluster/drain", timeout_s=REOPEN_S)
     text = f"{value['node']} is drained"

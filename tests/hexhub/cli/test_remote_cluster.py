@@ -8,6 +8,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest import mock
 
 import msgspec
 import pytest
@@ -30,6 +31,7 @@ from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
+from hexhub.sites.shared.membership import cluster_members
 from hexhub.tasks import jobs as job_runner
 from scripts import route_index
 from tests.hexhub.cli.commands import run
@@ -155,6 +157,19 @@ async def test_drain_and_undrain_reach_the_named_node_as_the_real_user(pair):
     with pair.b.hub.store.view() as view:
         (row,) = [row for row in view.scan(AuditRecord) if "undrain" in str(row)]
     assert (row.by, row.ip, row.params["node"]) == ("user:root", "127.0.0.1", "b")
+
+
+async def test_the_notice_for_draining_the_last_voter_names_the_hub(pair):
+    with (
+        # These members run no tasks, so they do not exchange their readiness.
+        mock.patch.object(cluster_members, "list_voters_in_service", return_value=["a"]),
+        mock.patch("hexhub.cli.framework.deleting.at_terminal", return_value=True),
+        mock.patch("hexhub.cli.maintenance.cluster.time") as clock,
+    ):
+        clock.sleep.side_effect = KeyboardInterrupt
+        canceled = await pair("cluster", "drain", "--node", "a")
+    assert f"[{pair.a.url}] a is the last voter in service" in canceled.err
+    assert not pair.a.hub.node.drained
 
 
 async def test_unknown_unreachable_and_older_members_are_explained(pair, monkeypatch):
