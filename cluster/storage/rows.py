@@ -91,29 +91,43 @@ class RowReader:
             raise self._report(error) from None
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
+    def _read_number(self, key: bytes) -> int:
+        try:
+            value = self._txn.get(key, db=self._meta)
+        except _CORRUPT as error:
+            raise self._report(error) from None
+        return int.from_bytes(value[:8], "big") if value else 0
+
     def applied(self) -> int:
         """The index of the last applied log entry."""
-        value = self._txn.get(state_machine.APPLIED, db=self._meta)
-        return int.from_bytes(value[:8], "big") if value else 0
+        return self._read_number(state_machine.APPLIED)
 
     def schema_number(self) -> int:
         """The schema number of the stored rows; 0 if none is recorded."""
-        value = self._txn.get(state_machine.SCHEMA, db=self._meta)
-        return int.from_bytes(value[:8], "big") if value else 0
+        return self._read_number(state_machine.SCHEMA)
 
     def metadata(self) -> list[tuple[bytes, bytes]]:
         """The raw applied index, schema and entry version."""
-        with self._txn.cursor(self._meta) as cursor:
-            return list(cursor.iternext())
+        try:
+            with self._txn.cursor(self._meta) as cursor:
+                return list(cursor.iternext())
+        except _CORRUPT as error:
+            raise self._report(error) from None
 
     def history(self) -> bytes:
         """Index and proposal ids of the newest entry that changed something."""
-        with self._txn.cursor(self._recent) as cursor:
-            return b"".join(cursor.item()) if cursor.last() else b""
+        try:
+            with self._txn.cursor(self._recent) as cursor:
+                return b"".join(cursor.item()) if cursor.last() else b""
+        except _CORRUPT as error:
+            raise self._report(error) from None
 
     def follows(self, history: bytes) -> bool:
         """Whether `history` identifies one of the recently applied entries."""
-        return len(history) > 8 and self._txn.get(history[:8], db=self._recent) == history[8:]
+        try:
+            return len(history) > 8 and self._txn.get(history[:8], db=self._recent) == history[8:]
+        except _CORRUPT as error:
+            raise self._report(error) from None
 
     def leave(self) -> None:
         """End this reader's read transaction."""

@@ -18,6 +18,7 @@ from cluster.export import Exporter
 from cluster.maintenance import damaged_tables
 from cluster.storage import file_check
 from cluster.storage.environment import Environment
+from cluster.storage.rows import RowReader
 from cluster.storage.state import CHECKSUM
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
 from tests.cluster.maintenance.sample_rows import ROW, assert_intact, fill
@@ -137,6 +138,27 @@ async def test_a_read_of_a_damaged_page_reports_the_damage(filled, data, content
     zero_pages(state_file(data), content)
     with pytest.raises(Damaged, match="is damaged"):
         get(filled, Note, "s", "0100")
+    await filled.integrity.damage_found.wait()
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        RowReader.applied,
+        RowReader.schema_number,
+        RowReader.metadata,
+        RowReader.history,
+        pytest.param(lambda rows: rows.follows(bytes(16)), id="follows"),
+    ],
+)
+async def test_a_read_of_damaged_metadata_reports_the_damage(filled, data, read):
+    zero_pages(state_file(data), b"recent")
+    rows = filled.store.read_rows()
+    try:
+        with pytest.raises(Damaged, match="is damaged"):
+            read(rows)
+    finally:
+        rows.leave()
     await filled.integrity.damage_found.wait()
 
 
