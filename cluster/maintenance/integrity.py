@@ -20,6 +20,7 @@ import msgspec
 from cluster.consensus.snapshots import Snapshots
 from cluster.errors import DECODE_ERRORS, ClusterError, Damaged, NoLeader
 from cluster.status import Member
+from cluster.storage.environment import CheckInterrupted
 from cluster.storage.state import State
 from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
@@ -56,6 +57,11 @@ class Comparison(msgspec.Struct, frozen=True):
         if len(set(self.digests.values())) < 2:
             return frozenset()
         return frozenset(name for name, each in self.digests.items() if each != self.reference)
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether a change of its database file ended a member's check, so a repetition helps."""
+        return str(CheckInterrupted()) in self.skipped.values()
 
 
 class _Response(msgspec.Struct, frozen=True):

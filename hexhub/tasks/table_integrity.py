@@ -42,9 +42,10 @@ async def check(node: Node) -> None:
     """Verify and compare the tables of all members. Raises ClusterError if this node's failed."""
     for _ in range(ATTEMPTS):
         comparison = await node.integrity.compare(_supports_comparison)
-        if not (reason := comparison.skipped.get(node.settings.name)):
-            return
-    raise ClusterError(f"the tables of this node were not checked: {reason}")
+        if not comparison.was_interrupted:
+            break
+    if reason := comparison.skipped.get(node.settings.name):
+        raise ClusterError(f"the tables of this node were not checked: {reason}")
 
 
 async def _check_if_due(node: Node) -> None:

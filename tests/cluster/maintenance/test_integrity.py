@@ -134,3 +134,21 @@ async def test_a_check_never_delays_the_growth_of_the_map(open_node, monkeypatch
     with pytest.raises(CheckInterrupted):
         await node.store.check_rows()
     assert not node.integrity.damage
+
+
+async def test_a_comparison_reports_the_interruption_of_another_member(members, monkeypatch):
+    a, _, c = await members.three()
+    real = file_check.check
+
+    def check_during_growth(path, **options):
+        if path == state_file(c.settings.directory):
+            c.store._state._env._grow()
+        return real(path, **options)
+
+    await eventually(lambda: all(member.reachable for member in a.members()))
+    monkeypatch.setattr(file_check, "check", check_during_growth)
+    found = await a.integrity.compare()
+    assert (found.was_interrupted, list(found.skipped)) == (True, ["c"])
+    await c.close()
+    found = await a.integrity.compare()
+    assert (found.was_interrupted, list(found.skipped)) == (False, ["c"])
