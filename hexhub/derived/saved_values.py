@@ -95,9 +95,9 @@ class SavedValues(Generic[T]):
         self, store: Store, values: Mapping[Name, T], bases: Mapping[Name, Basis]
     ) -> None:
         """Replace the file. A failure is only logged, because the file is just a cache."""
-        with store.view() as view:
-            applied, history = view.applied, view.history
         try:
+            with store.view() as view:
+                applied, history = view.applied, view.history
             await asyncio.to_thread(self._write, applied, history, dict(values), dict(bases))
             self._applied = applied
         except Exception as error:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from cluster import Store, Transaction, View
+from cluster import Damaged, Store, Transaction, View
 from hexhub.derived import saved_values
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.release_lists import ReleaseLists
@@ -177,6 +178,12 @@ async def test_saved_registry_lists_equal_the_computed_ones(
     assert before[PUBLIC, "ash"] != after[PUBLIC, "ash"]
     monkeypatch.delattr("hexhub.repositories.chunks.registry")  # no rows are read
     assert await _chunks(hub.hub.store, path) == after
+
+
+async def test_damaged_tables_do_not_fail_the_save_before_their_rebuild(tmp_path: Path) -> None:
+    store = Mock(**{"view.side_effect": Damaged("data.mdb is damaged")})
+    await SavedValues(tmp_path / "saved", str).save(store, {}, {})
+    assert not (tmp_path / "saved").exists()
 
 
 async def _chunks(store: Store, path: Path) -> dict[Name, Chunk]:
