@@ -91,20 +91,23 @@ class RowReader:
             raise self._report(error) from None
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
-    def _read_number(self, key: bytes) -> int:
+    def _read_meta(self, key: bytes) -> bytes:
         try:
-            value = self._txn.get(key, db=self._meta)
+            return self._txn.get(key, db=self._meta) or b""
         except _CORRUPT as error:
             raise self._report(error) from None
-        return int.from_bytes(value[:8], "big") if value else 0
 
     def applied(self) -> int:
         """The index of the last applied log entry."""
-        return self._read_number(state_machine.APPLIED)
+        return int.from_bytes(self._read_meta(state_machine.APPLIED)[:8], "big")
+
+    def schema(self) -> tuple[int, bytes]:
+        """The stored schema number and index definitions."""
+        return state_machine.decode_schema(self._read_meta(state_machine.SCHEMA))
 
     def schema_number(self) -> int:
         """The schema number of the stored rows; 0 if none is recorded."""
-        return self._read_number(state_machine.SCHEMA)
+        return self.schema()[0]
 
     def metadata(self) -> list[tuple[bytes, bytes]]:
         """The raw applied index, schema and entry version."""

@@ -209,9 +209,12 @@ class State:
         return found.digest
 
     def read_schema(self) -> tuple[int, bytes]:
-        """Return the stored schema number and index definitions."""
-        with self._env.reading() as txn:
-            return state_machine.schema_of(RowWriter(txn, self._env))
+        """Return the stored schema number and index definitions. Raises Damaged."""
+        rows = self.read()
+        try:
+            return rows.schema()
+        finally:
+            rows.leave()
 
     def begin_copy(self) -> Callable[[Path], None]:
         """Begin a point-in-time copy.

@@ -135,7 +135,11 @@ def applied(rows: Rows) -> tuple[int, int]:
 
 def schema_of(rows: Rows) -> tuple[int, bytes]:
     """The schema number the rows are at and the shape of their indexes; 0 before the first."""
-    value = rows.get(Space.META, SCHEMA)
+    return decode_schema(rows.get(Space.META, SCHEMA))
+
+
+def decode_schema(value: bytes | None) -> tuple[int, bytes]:
+    """Split the value of the SCHEMA key into the schema number and the shape of the indexes."""
     return (int.from_bytes(value[:8], "big"), value[8:]) if value else (0, b"")
 
 

@@ -162,6 +162,13 @@ async def test_a_read_of_damaged_metadata_reports_the_damage(filled, data, read)
     await filled.integrity.damage_found.wait()
 
 
+async def test_a_read_of_the_damaged_schema_reports_the_damage(filled, data):
+    zero_pages(state_file(data), b"recent")
+    with pytest.raises(Damaged, match="is damaged"):
+        _ = filled.store.schema_number
+    await filled.integrity.damage_found.wait()
+
+
 async def test_a_bad_copy_does_not_replace_the_snapshot(filled, data, monkeypatch):
     await filled.store.transact(increment, "c")
     before, real = snapshots.load(data / "snapshots"), Environment.copy
