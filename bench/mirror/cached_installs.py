@@ -20,10 +20,10 @@ from statistics import median
 
 from bench.mirror import installs
 from bench.mirror.installs import BURST, PAUSE_S, Deployment, Project
-from bench.support import mock_upstream, nodes, tables
+from bench.support import nodes, tables, upstream_files
 from bench.support.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
-from tests.support import packages
+from tests.support import generated_upstream, packages
 
 PROJECTS = installs.PROJECTS[:3]
 HUBS = {
@@ -121,7 +121,7 @@ def measure_states(comparison: Comparison) -> None:
 
 def main() -> None:
     key, names = signing_key.generate(), [name for each in PROJECTS for name in each]
-    files = mock_upstream.build(names, names[::10], key)
+    files = upstream_files.build(names, names[::10], key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
@@ -130,7 +130,7 @@ def main() -> None:
             "ANONYMOUS_READ": "false",
             "BEHIND_PROXY": "127.0.0.1",
         }
-        upstream, keys = stack.enter_context(mock_upstream.serving(files, 0)), {}
+        upstream, keys = stack.enter_context(generated_upstream.serving_files(files)), {}
         for number, (count, rules) in enumerate(HUBS.values()):
             hub = Deployment(folder / str(number), count, upstream, files, settings)
             stack.callback(hub.stop)

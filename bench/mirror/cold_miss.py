@@ -29,10 +29,11 @@ from aiohttp import ClientSession
 
 from bench.mirror import bare_proxy, installs
 from bench.mirror.installs import Project
-from bench.support import mock_upstream, nginx, nodes, tables
-from bench.support.mock_upstream import VERSION
+from bench.support import nginx, nodes, tables, upstream_files
+from bench.support.upstream_files import VERSION
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S
+from tests.support import generated_upstream
 
 CONNECTIONS = 32
 TARGETS = {1: 3.0, 3: 8.0}
@@ -165,11 +166,11 @@ def main() -> None:
     )
     key = signing_key.generate()
     names = [name for projects in (warm_up, *rounds) for project in projects for name in project]
-    files = mock_upstream.build(names, (), key)
+    files = upstream_files.build(names, (), key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
-        url = stack.enter_context(mock_upstream.serving(files, 0.05)).url
+        url = stack.enter_context(generated_upstream.serving_files(files, delay_s=0.05)).url
         direct = Server([url], [])
         bare = stack.enter_context(bare_proxy.serving(url, key.public_key(), folder / "bare"))
         servers = {

@@ -2,8 +2,8 @@
 
     python -m bench.mirror.complete [--packages 25000] [--idle-s 180] [--dir DIR] [--only PHASE ...]
 
-The upstream is a signed mock without a delay or advisories. It has about ten releases per package,
-and about 10 KB per tarball. The node has default settings. `--dir` retains its data, and a later run
+The upstream is a signed mock without a delay. It has about ten releases per package, 150 packages
+with an advisory, and about 10 KB per tarball. The node has default settings. `--dir` retains its data, and a later run
 with that directory skips the fill. Progress and the node's process ID go to standard error.
 
 The full size needs 4 GB of disk space. Exits with 1 if a target is missed.
@@ -136,7 +136,8 @@ class Run:
         self.figures.append((label, f"{value:,.{digits}f}", f"{target or ''}", result))
 
     def _wait_until_complete(self, as_of: datetime | None = None) -> int:
-        status = wait_until_complete(self._node, self._upstream.stats()["files"], as_of)
+        stats = self._upstream.stats()
+        status = wait_until_complete(self._node, stats["files"] + stats["installers"], as_of)
         if status["stored"] != status["files"]:
             sys.exit(f"the mirror lacks files: {status['summary']}")
         return int(status["files"])

@@ -39,11 +39,12 @@ from statistics import median
 from bench.mirror import complete, repeated_requests
 from bench.mirror.installs import PAUSE_S, Deployment
 from bench.mirror.sample_project import Project, upstream_files
-from bench.support import mock_upstream, nginx, phase_monitor, tables
-from bench.support.mock_upstream import MockUpstream
+from bench.support import nginx, phase_monitor, tables
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.crypto import signing_key
 from tests.end_to_end.support.mix import mix_home
+from tests.support import generated_upstream
+from tests.support.generated_upstream import GeneratedUpstream
 from tests.support.shared_clock import SharedClock
 
 COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}
@@ -63,7 +64,7 @@ class Server:
     label: str
     url: str
     public_key: str
-    upstream: MockUpstream
+    upstream: GeneratedUpstream
     sees_releases: bool = True
     hub: Deployment | None = None
 
@@ -121,7 +122,9 @@ def install(project: Project, server: Server) -> float:
     return seconds
 
 
-def start_nginx(stack: ExitStack, folder: Path, upstream: MockUpstream, entry_lifetime: str) -> str:
+def start_nginx(
+    stack: ExitStack, folder: Path, upstream: GeneratedUpstream, entry_lifetime: str
+) -> str:
     """Start a caching proxy, and return its URL."""
     locations = f"""proxy_http_version 1.1; proxy_set_header Connection ""; proxy_cache files;
       proxy_cache_revalidate on; location / {{ proxy_pass http://origin; proxy_cache_valid 1h; }}
@@ -139,7 +142,7 @@ def start_servers(
     settings: Mapping[str, str],
 ) -> list[Server]:
     """Start the upstream, which is the first server, and its mirrors."""
-    upstream = stack.enter_context(mock_upstream.serving(files, 0, handshakes=True))
+    upstream = stack.enter_context(generated_upstream.serving_files(files, handshakes=True))
     hourly, fresh = (start_nginx(stack, folder / each, upstream, each) for each in ("1h", "2m"))
     servers = [
         Server("no mirror", upstream.url, public_key, upstream),
@@ -192,12 +195,12 @@ def measure(
         time.sleep(max(0, due.get(project, 0) - time.monotonic()))
         row = rows[f"{state}: {label_of(project.client, project.locked, delay_ms)}"]
         for server in random.sample(servers, len(servers)):
-            server.upstream.delay_s.value = delay_ms / 1000
+            server.upstream.configure(delay_s=delay_ms / 1000)
             server.upstream.disconnect()
             current = updates[project] if updates and server.sees_releases else project
-            before = server.upstream.requests.value
+            before = server.upstream.count_requests()
             row[server.label].append(seconds := install(current, server))
-            requests = server.upstream.requests.value - before
+            requests = server.upstream.count_requests() - before
             print(f"{server.label}: {seconds:.1f} s, {requests} upstream requests", file=sys.stderr)
             time.sleep(REPLICATION_S)
         due[project] = time.monotonic() + pause_s
@@ -265,7 +268,7 @@ def main() -> None:
         times |= measure(CACHED, cases, servers, due, options.pause_s)
         updates = {project: project.updated() for project in projects}
         later = upstream_files([*warm_ups, *updates.values()], key)
-        servers[0].upstream.publish(dict(later.items() - files.items()))
+        servers[0].upstream.add_files(dict(later.items() - files.items()))
         time.sleep(options.pause_s)
         times |= measure(UPDATED, cases, servers, due, options.pause_s, updates)
     show(times, servers)

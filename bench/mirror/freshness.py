@@ -23,10 +23,11 @@ from statistics import median
 
 from bench.mirror import installs
 from bench.mirror.installs import BY_CONNECTIONS, PAUSE_S, Deployment, Project
-from bench.support import mock_upstream, nginx, tables
-from bench.support.mock_upstream import MockUpstream
+from bench.support import nginx, tables, upstream_files
 from bench.support.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
+from tests.support import generated_upstream
+from tests.support.generated_upstream import GeneratedUpstream
 
 TARGET = 1.2
 HEADER_AGE_MAX_S = 120
@@ -49,19 +50,21 @@ class Cache:
 
     title: str
     url: str
-    upstream: MockUpstream
+    upstream: GeneratedUpstream
     files: Mapping[str, bytes]
 
     def install(self, project: Project, connections: int) -> Sample:
         """Measure one install. Exits if it fails."""
         headers: dict[str, str] = {}
-        requests, began = self.upstream.requests.value, time.monotonic()
+        requests, began = self.upstream.count_requests(), time.monotonic()
         install = installs.install(self.url, project, connections, self.files, freshness=headers)
         if not asyncio.run(install):
             sys.exit(f"an install through {self.title} failed")
         seconds, since = time.monotonic() - began, began - HEADER_AGE_MAX_S
-        renewed = sum(mock_upstream.is_issued_since(headers[path], path, since) for path in headers)
-        return Sample(seconds, renewed, self.upstream.requests.value - requests)
+        renewed = sum(
+            generated_upstream.is_issued_since(headers[path], path, since) for path in headers
+        )
+        return Sample(seconds, renewed, self.upstream.count_requests() - requests)
 
 
 def revalidating_nginx(upstream: str, folder: Path) -> AbstractContextManager[BenchNode]:
@@ -126,14 +129,16 @@ def main() -> None:
             sys.exit(f"{program} is not installed")
     groups = {connections: each[: options.rounds] for connections, each in BY_CONNECTIONS.items()}
     projects, key = [each for group in groups.values() for each in group], signing_key.generate()
-    files = mock_upstream.build([name for each in projects for name in each], (), key)
+    files = upstream_files.build([name for each in projects for name in each], (), key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
         settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
         delay_s = options.delay_ms / 1000
         origin, *upstreams = (
-            stack.enter_context(mock_upstream.serving(files, delay_s, freshness=True))
+            stack.enter_context(
+                generated_upstream.serving_files(files, delay_s=delay_s, freshness=True)
+            )
             for _ in range(1 + len(options.nodes))
         )
         baseline = stack.enter_context(revalidating_nginx(origin.url, folder / "nginx"))

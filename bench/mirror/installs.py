@@ -28,12 +28,15 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from bench.mirror import bare_proxy
-from bench.support import mock_upstream, nodes, tables
-from bench.support.mock_upstream import FRESHNESS, VERSION, MockUpstream
+from bench.support import nodes, tables, upstream_files
 from bench.support.nodes import BenchNode
+from bench.support.upstream_files import VERSION
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.settings import UpstreamSettings
 from tests.end_to_end.support import balancers
+from tests.support import generated_upstream
+from tests.support.chained_upstream import HEADER as FRESHNESS
+from tests.support.generated_upstream import GeneratedUpstream
 
 Project = Sequence[str]
 
@@ -92,7 +95,7 @@ class Deployment:
         self,
         folder: Path,
         count: int,
-        upstream: MockUpstream,
+        upstream: GeneratedUpstream,
         files: Mapping[str, bytes],
         settings: Mapping[str, str],
     ) -> None:
@@ -105,7 +108,7 @@ class Deployment:
         self.url = ""
         self._folder = folder
         self._files = files
-        self._delay_s = upstream.delay_s.value
+        self._delay_s = upstream.configure()["delay_s"]
         self._stack = ExitStack()
         shared = {**settings, "UPSTREAM_ENABLED": "true", "UPSTREAM_URL": upstream.url}
         self._settings = (
@@ -157,9 +160,9 @@ class Deployment:
     ) -> None:
         """Install without the mirror, then with it while the upstream takes `delay_s`."""
         direct, _ = self.run(self.upstream.url, projects, connections)
-        self.upstream.delay_s.value = delay_s or self._delay_s
+        self.upstream.configure(delay_s=delay_s or self._delay_s)
         self.record(label, projects, connections, target, direct)
-        self.upstream.delay_s.value = self._delay_s
+        self.upstream.configure(delay_s=self._delay_s)
 
     def record(
         self,
@@ -173,9 +176,9 @@ class Deployment:
 
         Targets apply to one node and 8 connections: otherwise this machine's cores are the limit.
         """
-        requests = self.upstream.requests.value
+        requests = self.upstream.count_requests()
         seconds, failures = self.run(self.url, projects, connections)
-        requests = self.upstream.requests.value - requests
+        requests = self.upstream.count_requests() - requests
         target = target if connections == 8 and len(self.nodes) == 1 else None
         if failures or (target is not None and seconds > target * direct):
             self.missed.append(f"{self.title}, {connections} connections: {label}")
@@ -235,10 +238,10 @@ def bare_installs(hub: Deployment, key: RSAPublicKey, folder: Path) -> list[tupl
 def pause(hubs: Sequence[Deployment]) -> None:
     """Leave the hubs idle, and count their upstream requests."""
     time.sleep(5)  # background writes finish
-    before = [(hub.upstream.requests.value, hub.cpu_s()) for hub in hubs]
+    before = [(hub.upstream.count_requests(), hub.cpu_s()) for hub in hubs]
     time.sleep(PAUSE_S)
     for hub, (requests, cpu) in zip(hubs, before, strict=True):
-        rate = (hub.upstream.requests.value - requests) * 60 / PAUSE_S
+        rate = (hub.upstream.count_requests() - requests) * 60 / PAUSE_S
         cached = sum(map(len, PROJECTS))
         hub.figures += [
             (f"upstream requests per idle minute, {cached:,} packages cached", f"{rate:.0f}"),
@@ -265,19 +268,19 @@ def degraded_installs(hub: Deployment) -> None:
 
 def outage(hubs: Sequence[Deployment]) -> None:
     """Measure cached projects after the upstream has been hanging for a while."""
-    healthy_s = hubs[0].upstream.delay_s.value
+    healthy_s = hubs[0].upstream.configure()["delay_s"]
     direct = {
         connections: hubs[0].run(hubs[0].upstream.url, projects[:1], connections)[0]
         for connections, projects in BY_CONNECTIONS.items()
     }
     for hub in hubs:
-        hub.upstream.delay_s.value = HANGING_S
+        hub.upstream.configure(delay_s=HANGING_S)
     time.sleep(PAUSE_S)
     for hub in hubs:
         for connections, projects in BY_CONNECTIONS.items():
             label = f"upstream has hung for {PAUSE_S} s"
             hub.record(label, projects[:1], connections, 0.2, direct[connections])
-        hub.upstream.delay_s.value = healthy_s
+        hub.upstream.configure(delay_s=healthy_s)
 
 
 def memory(hub: Deployment) -> None:
@@ -306,7 +309,7 @@ def main() -> None:
     if shutil.which("haproxy") is None and options.nodes != [1]:
         sys.exit("haproxy is not installed; install it, or use --nodes 1")
     key = signing_key.generate()
-    files = mock_upstream.build([name for each in PROJECTS for name in each], WITH_ADVISORY, key)
+    files = upstream_files.build([name for each in PROJECTS for name in each], WITH_ADVISORY, key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         public_key = folder / "upstream.pem"
@@ -316,7 +319,9 @@ def main() -> None:
             settings |= {"PYTHONPATH": str(options.checkout.absolute()), "PYTHONSAFEPATH": "1"}
         hubs = []
         for count in options.nodes:
-            upstream = stack.enter_context(mock_upstream.serving(files, options.delay_ms / 1000))
+            upstream = stack.enter_context(
+                generated_upstream.serving_files(files, delay_s=options.delay_ms / 1000)
+            )
             hubs.append(Deployment(folder / str(count), count, upstream, files, settings))
         for hub in hubs:
             stack.callback(hub.stop)

@@ -26,8 +26,9 @@ from aiohttp import ClientSession, TCPConnector
 from bench.mirror.cached_installs import SETTLE_S, cpu_us
 from bench.mirror.installs import Deployment
 from bench.mirror.sample_project import Project, upstream_files
-from bench.support import mock_upstream, tables
+from bench.support import tables
 from hexhub.formats.crypto import signing_key
+from tests.support import generated_upstream
 
 TARGETS = {"first": None, "second": 2, "third": 3, "fourth": None}
 """The most CPU time of three nodes, as a multiple of one node's."""
@@ -86,7 +87,7 @@ def main() -> None:
         settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
         if options.checkout:
             settings |= {"PYTHONPATH": str(options.checkout.absolute()), "PYTHONSAFEPATH": "1"}
-        upstream = stack.enter_context(mock_upstream.serving(files, 0))
+        upstream = stack.enter_context(generated_upstream.serving_files(files))
         hubs = [
             start(stack, Deployment(folder / str(n), n, upstream, files, settings)) for n in (1, 3)
         ]

@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
-from bench.support import mock_upstream
+from bench.support.upstream_files import LISTED, PUBLISHED, build_lists
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import registry as wire
@@ -117,7 +117,7 @@ class Project:
                 tuple(wire.Dependency(each, wanted, needs[each] or None) for each in needs),
                 wire.Retired(wire.RetirementReason.INVALID) if index in retired else None,
                 (0,) if index in flagged else (),
-                mock_upstream.PUBLISHED,
+                PUBLISHED,
             )
             releases.append(release)
         advisory = wire.Advisory(f"GHSA-{name}", "A flaw", LINK, LINK, severity=wire.Severity.HIGH)
@@ -218,12 +218,10 @@ def _rebar_lock(pins: Sequence[tuple[str, Pin]]) -> dict[str, str]:
 
 
 def upstream_files(
-    projects: Sequence[Project], key: RSAPrivateKey, others: int = mock_upstream.LISTED
+    projects: Sequence[Project], key: RSAPrivateKey, others: int = LISTED
 ) -> dict[str, bytes]:
     """Return the files of an upstream that has these projects' packages, and lists `others`."""
-    files = mock_upstream.build_lists(
-        [each for one in projects for each in one.entries.values()], key, others
-    )
+    files = build_lists([each for one in projects for each in one.entries.values()], key, others)
     files["/installs/hex-1.x.csv"] = b"2.0.0,%s,1.0.0\n" % (b"0" * 128)  # Hex's update check
     files["/installs/hex-1.x.csv.signed"] = b"AAAA"
     return files | {path: body for each in projects for path, body in each.files.items()}

@@ -67,7 +67,9 @@ class Figures:
 def measure(stack: ExitStack, folder: Path, scratch: Path, packages: int, releases: int) -> Figures:
     """Run every step, and verify a sample of the offline node's files."""
     figures = Figures()
-    upstream = stack.enter_context(generated_upstream.serving(folder / "upstream", packages))
+    upstream = stack.enter_context(
+        generated_upstream.serving(folder / "upstream", packages, plain=True)
+    )
     settings = SETTINGS | upstream.settings
     source = stack.enter_context(nodes.node(folder / "data", **settings))
     target = stack.enter_context(nodes.node(scratch / "offline", **settings, HEXHUB_OFFLINE="true"))

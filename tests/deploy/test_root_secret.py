@@ -117,7 +117,8 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
 @pytest.mark.parametrize(
     "version",
     matrix.cases(
-        [PREVIOUS_VERSION, "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"], routine=[PREVIOUS_VERSION, "0.5.0"]
+        [PREVIOUS_VERSION, "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"],
+        routine=[PREVIOUS_VERSION, "0.5.0"],
     ),
 )
 def test_the_previous_chart_is_upgraded_and_rolled_back_with_its_secret(

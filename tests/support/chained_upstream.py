@@ -221,7 +221,7 @@ class ChainedUpstream(HexUpstream):
         return response
 
 
-def _create_tls_context():
+def create_tls_context():
     """Return a new CA's certificate, and a server context for 127.0.0.1 and localhost."""
     authority, key = _new_key(), _new_key()
 
@@ -255,7 +255,7 @@ def serving(name="hexpm", *, tls=True, **options):
     """Return an asynchronous context manager that serves a ChainedUpstream."""
     upstream, context = ChainedUpstream(name, **options), None
     if tls:
-        upstream.authority_pem, context = _create_tls_context()
+        upstream.authority_pem, context = create_tls_context()
     return listening(upstream, context)
 
 

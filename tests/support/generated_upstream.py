@@ -1,177 +1,89 @@
-"""A signed upstream of any size that has every file that it lists, in a process of its own.
+"""A signed upstream that is shaped like hex.pm, of any size, in a process of its own.
 
-A package has about ten releases, which mix and rebar3 can install. Files are derived from their
-names on request, so they need no disk space. The folder retains the port and the later releases.
+`generated_registry.py` describes its files. The folder retains the ports and the later changes.
 """
 
 import asyncio
-import gzip
 import json
-import random
 import subprocess
 import sys
-import tarfile
+import tempfile
+import time
 import urllib.request
 import zlib
 from collections import Counter
 from contextlib import contextmanager
-from datetime import UTC, datetime, timedelta
-from functools import cache, lru_cache
-from hashlib import sha256
 from pathlib import Path
 
+import msgpack
 import uvloop
 from aiohttp import web
 
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.crypto import signing_key
-from hexhub.formats.repository import registry as wire
+from tests.support.chained_upstream import HEADER, create_tls_context
+from tests.support.generated_registry import NEWEST_INSTALLERS, Registry
 
 ROOT = Path(__file__).resolve().parents[2]
-FIRST_RELEASE = datetime(2021, 1, 1, tzinfo=UTC)
-REQUIREMENT = "~> 1.0"
-DATA_MAX = 1_000_000
-NOISE = random.Random(0).randbytes(2 * DATA_MAX)
 CONTROL = "/control/"
+FRESHNESS_SIZE = 200
+OPTIONS = {
+    "status": 200,
+    "delay_s": 0,
+    "slow_share": 0,
+    "slow_s": 1.2,
+    "handshakes": False,
+    "tarballs_max": None,
+}
 
 
-@lru_cache(1024)
-def _tar_header(path, size):
-    entry = tarfile.TarInfo(path)
-    entry.size = size
-    return entry.tobuf(tarfile.USTAR_FORMAT)
-
-
-def _tar(files):
-    """With `packages.tarball`, the mock would be slower than the node that it measures."""
-    parts = (
-        _tar_header(path, len(body)) + body + bytes(-len(body) % 512)
-        for path, body in files.items()
-    )
-    return b"".join(parts) + bytes(1024)
-
-
-@cache
-def _data_size(name):
-    return min(DATA_MAX, int(random.Random(name).lognormvariate(5.5, 1.5)))
-
-
-def _tarball(name, version, needs):
-    """Return the inner checksum and the file."""
-    deps = ", ".join(f'{{:{each}, "{REQUIREMENT}"}}' for each in needs)
-    project = f'def project, do: [app: :{name}, version: "{version}", deps: [{deps}]]'
-    texts = {
-        "mix.exs": f"defmodule {name.title()}.MixProject do\nuse Mix.Project\n{project}\nend\n",
-        "rebar.config": f"{{deps, [{deps.replace(':', '')}]}}.\n",
-        f"src/{name}.app.src": f'{{application,{name},[{{vsn,"{version}"}}]}}.\n',
-    }
-    start = zlib.crc32(f"{name}-{version}".encode()) % DATA_MAX
-    files = {path: text.encode() for path, text in texts.items()}
-    files["priv/data"] = NOISE[start : start + _data_size(name)]
-    contents = gzip.compress(_tar(files), 0, mtime=0)
-    terms = {
-        "name": f'<<"{name}">>',
-        "app": f'<<"{name}">>',
-        "version": f'<<"{version}">>',
-        "description": '<<"A generated library">>',
-        "build_tools": '[<<"mix">>,<<"rebar3">>]',
-        "licenses": '[<<"MIT">>]',
-        "requirements": "[]",
-        "files": "[" + ",".join(f'<<"{path}">>' for path in files) + "]",
-    }
-    metadata = "".join(f'{{<<"{key}">>,{term}}}.\n' for key, term in terms.items()).encode()
-    inner = sha256(b"3" + metadata + contents).digest()
-    parts = {"VERSION": b"3", "CHECKSUM": inner.hex().upper().encode()}
-    return inner, _tar(parts | {"metadata.config": metadata, "contents.tar.gz": contents})
-
-
-class _Registry:
-    """The packages are `lib0`, `lib1` and so on. Each depends only on lower numbers at first."""
-
-    def __init__(self, count, key):
-        self._key, self._signed = key, {}
-        self.releases = {}
-        """The dependencies and the date of each release, by name and version."""
-        for number in range(count):
-            rng = random.Random(number)
-            wanted = range(rng.randrange(5) if number else 0)
-            needs = sorted({f"lib{int(number * rng.random() ** 6)}" for _ in wanted})
-            self.releases[f"lib{number}"] = {
-                f"1.{at // 5}.{at % 5}": (needs, FIRST_RELEASE + timedelta(days=at))
-                for at in range(max(1, min(600, round(rng.lognormvariate(1.7, 1.1)))))
-            }
-
-    def add_release(self, name, needs, timestamp):
-        releases = self.releases.setdefault(name, {})
-        inherited, _ = next(reversed(releases.values()), ([], None))
-        version = "1.{}.{}".format(*divmod(len(releases), 5))
-        releases[version] = ([*inherited, *needs], datetime.fromtimestamp(timestamp, UTC))
-        for path in ("names", "versions", f"packages/{name}"):
-            self._signed.pop(path, None)
-        return version
-
-    def file(self, path):
-        kind, _, rest = path.partition("/")
-        if kind == "tarballs":
-            name, _, version = rest.removesuffix(".tar").partition("-")
-            release = self.releases.get(name, {}).get(version)
-            return release and _tarball(name, version, release[0])[1]
-        if path not in self._signed:
-            if kind == "packages" and rest in self.releases:
-                self._signed[path] = wire.seal(self._entry(rest), self._key)
-            elif path in ("names", "versions"):
-                self._signed[path] = wire.seal(self._list(path), self._key)
-        return self._signed.get(path)
-
-    def _entry(self, name):
-        releases = []
-        for version, (needs, at) in self.releases[name].items():
-            inner, body = _tarball(name, version, needs)
-            wanted = tuple(wire.Dependency(each, REQUIREMENT) for each in needs)
-            outer = sha256(body).digest()
-            releases.append(wire.RegistryRelease(version, inner, outer, wanted, published_at=at))
-        return wire.encode_package(wire.RegistryPackage(name, "hexpm", tuple(releases)))
-
-    def _list(self, path):
-        packages = sorted(self.releases.items())
-        if path == "versions":
-            entries = (wire.VersionsEntry(name, tuple(each)) for name, each in packages)
-            return wire.encode_versions("hexpm", entries)
-        dates = ((name, max(at for _, at in each.values())) for name, each in packages)
-        return wire.encode_names("hexpm", (wire.NamesEntry(*each) for each in dates))
+def is_issued_since(header, path, since):
+    """Whether the mock issued a freshness header for this path after a monotonic time."""
+    issued, _, rest = header.partition(";")
+    return rest.startswith(f"{path};") and float(issued) >= since
 
 
 class _Server:
-    def __init__(self, folder, count):
+    def __init__(self, folder, shape):
         key = signing_key.load_private_key((folder / "private.pem").read_bytes())
-        self._registry, self._journal = _Registry(count, key), folder / "releases.jsonl"
+        self._registry, self._journal = Registry(key, **shape), folder / "changes.jsonl"
         self._journal.touch()
-        for line in self._journal.read_text().splitlines():
-            self._registry.add_release(*json.loads(line))
-        self._options = {"status": 200, "delay_s": 0, "tarballs_max": None}
+        for method, *arguments in map(json.loads, self._journal.read_text().splitlines()):
+            getattr(self._registry, method)(*arguments)
+        self._options = OPTIONS | {"freshness": not shape["plain"]}
+        self._installers = 0 if shape["plain"] else NEWEST_INSTALLERS
         self._configured = asyncio.Event()
         self._requests, self._running, self._held = Counter(), Counter(), Counter()
-        self._peak, self._tarballs = {}, 0
+        self._peak, self._tarballs, self._idle = {}, 0, set()
 
     def configure(self, **options):
         self._options |= options
         self._configured.set()
         self._configured.clear()
+        return self._options
 
-    def publish(self, name, needs):
-        release = (name, needs, int(SYSTEM_CLOCK.timestamp()))
+    def change(self, method, arguments):
+        result = getattr(self._registry, method)(*arguments)
         with self._journal.open("a") as journal:
-            print(json.dumps(release), file=journal)
-        return self._registry.add_release(*release)
+            print(json.dumps([method, *arguments]), file=journal)
+        return result
+
+    def add_files(self, files):
+        self._registry.fixed |= {path[1:]: body for path, body in files.items()}
+
+    def disconnect(self):
+        while self._idle:
+            self._idle.pop().close()
 
     def releases(self, name):
-        return {version: needs for version, (needs, _) in self._registry.releases[name].items()}
+        return {version: each.needs for version, each in self._registry.releases[name].items()}
 
     def stats(self):
         packages = self._registry.releases
         return {
             "packages": len(packages),
             "files": len(packages) + sum(map(len, packages.values())),
+            "installers": self._installers,
             "requests": self._requests,
             "tarballs": self._tarballs,
             "held": +self._held,
@@ -181,7 +93,7 @@ class _Server:
     async def respond(self, request):
         if request.path.startswith(CONTROL):
             command = getattr(self, request.path.removeprefix(CONTROL))
-            return web.json_response(command(**await request.json()))
+            return web.json_response(command(**msgpack.unpackb(await request.content.read())))
         path, client = request.path[1:], request.headers.get("Authorization", "")
         self._requests[kind := path.partition("/")[0]] += 1
         self._running[client] += 1
@@ -190,7 +102,7 @@ class _Server:
         try:
             if kind == "tarballs":
                 await self._admit_tarball(client)
-            await asyncio.sleep(self._options["delay_s"])
+            await self._delay(request.transport, path)
         finally:
             self._running[client] -= 1
         if self._options["status"] != 200:
@@ -198,9 +110,22 @@ class _Server:
         if (body := self._registry.file(path)) is None:
             return web.Response(status=404)
         headers = {"ETag": f'"{zlib.crc32(body):x}-{len(body):x}"'}
+        if self._options["freshness"] and kind in ("packages", "names", "versions"):
+            # Mirrors do not decode the header, so the mock spends no CPU time on a signature.
+            headers[HEADER] = f"{time.monotonic()};/{path};".ljust(FRESHNESS_SIZE, "A")
         if request.headers.get("If-None-Match") == headers["ETag"]:
             return web.Response(status=304, headers=headers)
         return web.Response(body=body, headers=headers)
+
+    async def _delay(self, connection, path):
+        options = self._options
+        round_trips = 3 if options["handshakes"] and connection not in self._idle else 1
+        is_selected = zlib.crc32(path.encode()) % 1000 < 1000 * options["slow_share"]
+        is_slow = is_selected and path.startswith("tarballs/")
+        self._idle.discard(connection)
+        await asyncio.sleep(round_trips * options["delay_s"] + is_slow * options["slow_s"])
+        if options["handshakes"] and connection is not None:
+            self._idle.add(connection)
 
     async def _admit_tarball(self, client):
         self._held[client] += 1
@@ -212,43 +137,82 @@ class _Server:
         self._tarballs += 1
 
 
-async def _serve(folder, count):
-    server = web.Server(_Server(folder, count).respond, access_log=None, handler_cancellation=True)
-    saved, loop = folder / "port", asyncio.get_running_loop()
-    port = int(saved.read_text()) if saved.exists() else 0
-    listener = await loop.create_server(server, "127.0.0.1", port)
-    saved.write_text(str(listener.sockets[0].getsockname()[1]))
+async def _serve(folder, shape):
+    server = web.Server(_Server(folder, shape).respond, access_log=None, handler_cancellation=True)
+    saved, loop = folder / "ports", asyncio.get_running_loop()
+    ports = map(int, saved.read_text().split()) if saved.exists() else (0, 0)
+    authority, context = create_tls_context()
+    (folder / "ca.pem").write_bytes(authority)
+    listeners = [
+        await loop.create_server(server, "127.0.0.1", port, ssl=ssl, backlog=1024)
+        for port, ssl in zip(ports, (None, context), strict=True)
+    ]
+    saved.write_text(" ".join(str(each.sockets[0].getsockname()[1]) for each in listeners))
     print(saved.read_text(), flush=True)
     await asyncio.to_thread(sys.stdin.read)  # ends with the parent, even if that is killed
 
 
 class GeneratedUpstream:
-    """Controls a running upstream. Start nodes with `settings`."""
+    """Controls a running upstream. Start nodes with `settings`, or `tls_settings` for HTTPS."""
 
-    def __init__(self, url, key_file):
-        self.url, self.public_key = url, key_file.read_text()
+    def __init__(self, folder, port, tls_port):
+        self.url, self.public_key = f"http://127.0.0.1:{port}", (folder / "public.pem").read_text()
         self.settings = {
             "UPSTREAM_ENABLED": "true",
-            "UPSTREAM_URL": url,
-            "UPSTREAM_PUBLIC_KEY_FILE": str(key_file),
+            "UPSTREAM_URL": self.url,
+            "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "public.pem"),
             "HEXHUB_README_PICTURES": "false",
+        }
+        self.tls_settings = self.settings | {
+            "UPSTREAM_URL": f"https://127.0.0.1:{tls_port}",
+            "HEXHUB_UPSTREAM_CA_FILE": str(folder / "ca.pem"),
         }
 
     def _call(self, command, **arguments):
-        body = json.dumps(arguments).encode()
+        body = msgpack.packb(arguments)
         with urllib.request.urlopen(self.url + CONTROL + command, body, timeout=60) as response:
             return json.load(response)
 
-    def configure(self, **options):
-        """Set the `status` of every response, its `delay_s`, or `tarballs_max`.
+    def _change(self, method, *arguments):
+        return self._call("change", method=method, arguments=arguments)
 
-        After that many tarballs in total, requests for more are held until the limit changes.
+    def configure(self, **options):
+        """Change options, and return all of them.
+
+        Every response has the `status` and takes `delay_s`. With `handshakes`, a connection's first
+        one takes two more delays, as for TCP and TLS. The `slow_share` of the tarballs start
+        `slow_s` later. After `tarballs_max` tarballs in total, requests for more are held until
+        that limit changes. `freshness` selects the freshness header.
         """
-        self._call("configure", **options)
+        return self._call("configure", **options)
 
     def publish(self, name, needs=()):
         """Add a release with these further dependencies, or a package. Return the version."""
-        return self._call("publish", name=name, needs=list(needs))
+        return self._change("add_release", name, list(needs), int(SYSTEM_CLOCK.timestamp()))
+
+    def replace(self, name, version):
+        """Change a release's tarball."""
+        self._change("replace_release", name, version, SYSTEM_CLOCK.timestamp())
+
+    def remove(self, name, version):
+        """Remove a release that is not the package's only one."""
+        self._change("remove_release", name, version, SYSTEM_CLOCK.timestamp())
+
+    def add_advisory(self, name, *versions):
+        """Add an advisory of high severity."""
+        self._change("add_advisory", name, versions)
+
+    def end_rsa_signature(self):
+        """From now on, no registry file has a valid signature."""
+        self._change("end_rsa_signature")
+
+    def add_files(self, files):
+        """Add or replace files, by their path with a leading slash. A restart discards them."""
+        self._call("add_files", files=files)
+
+    def disconnect(self):
+        """With `handshakes`, close the idle connections."""
+        self._call("disconnect")
 
     def releases(self, name):
         """Return the dependencies of each version, oldest first."""
@@ -257,29 +221,46 @@ class GeneratedUpstream:
     def stats(self):
         """Return the numbers of listed `packages` and `files`, and of `requests` by directory.
 
-        `tarballs` counts toward `tarballs_max`. `held` and `peak` count the held and the most
-        concurrent requests by Authorization header.
+        A complete mirror also stores the `installers`. `tarballs` counts toward `tarballs_max`.
+        `held` and `peak` count the held and the most concurrent requests by Authorization header.
         """
         return self._call("stats")
 
+    def count_requests(self):
+        """Return the number of all requests so far."""
+        return sum(self.stats()["requests"].values())
+
 
 @contextmanager
-def serving(folder, packages):
-    """Run an upstream on loopback. With an earlier folder, it has the same URL, key and files."""
+def serving(folder, packages, *, plain=False, large=0):
+    """Run an upstream on loopback. With an earlier folder, it has the same URL, key and files.
+
+    A `plain` one also sends no freshness header. See `Registry` for the options.
+    """
+    folder = folder.absolute()
     if not (folder / "public.pem").exists():
         folder.mkdir(parents=True, exist_ok=True)
         key = signing_key.generate()
         (folder / "private.pem").write_bytes(signing_key.private_key_pem(key))
         (folder / "public.pem").write_bytes(signing_key.public_key_pem(key))
-    command = [sys.executable, "-m", __name__, str(folder.absolute()), str(packages)]
+    shape = json.dumps({"count": packages, "plain": plain, "large": large})
+    command = [sys.executable, "-m", __name__, str(folder), shape]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(command, cwd=ROOT, **pipes) as process:
         try:
-            url = f"http://127.0.0.1:{int(process.stdout.readline())}"
-            yield GeneratedUpstream(url, folder.absolute() / "public.pem")
+            yield GeneratedUpstream(folder, *map(int, process.stdout.readline().split()))
         finally:
             process.kill()
 
 
+@contextmanager
+def serving_files(files, **options):
+    """Run an upstream that has only these files, which the caller has signed."""
+    with tempfile.TemporaryDirectory() as folder, serving(Path(folder), 0, plain=True) as upstream:
+        upstream.add_files(files)
+        upstream.configure(**options)
+        yield upstream
+
+
 if __name__ == "__main__":
-    uvloop.run(_serve(Path(sys.argv[1]), int(sys.argv[2])))
+    uvloop.run(_serve(Path(sys.argv[1]), json.loads(sys.argv[2])))

@@ -39,7 +39,7 @@ def test_a_full_and_a_later_export_are_imported(saved, tmp_path):
 
 
 def test_an_index_omits_its_files_from_a_new_export(saved, tmp_path):
-    with generated_upstream.serving(tmp_path / "upstream", PACKAGES) as upstream:
+    with generated_upstream.serving(tmp_path / "upstream", PACKAGES, plain=True) as upstream:
         node = RunningNode(tmp_path, upstream.settings)
         try:
             node.command("mirror", "complete", "on", "--wait")

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.subject("mirror")
 
 @pytest.fixture
 def upstream(tmp_path):
-    with generated_upstream.serving(tmp_path / "upstream", 10) as running:
+    with generated_upstream.serving(tmp_path / "upstream", 10, plain=True) as running:
         yield running
 
 

@@ -10,7 +10,7 @@ from http.server import ThreadingHTTPServer
 
 import pytest
 
-from bench.support import mock_upstream
+from bench.support import upstream_files
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
 from tests.end_to_end.support.mirror_settings import mirroring
@@ -109,11 +109,11 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
 @releases.previous_and(releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
 def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream, release):
     names = [f"tree{number}" for number in range(60)]
-    upstream.files = mock_upstream.build(names, (), upstream.key)
+    upstream.files = upstream_files.build(names, (), upstream.key)
     paths = [
         path
         for name in names
-        for path in (f"/packages/{name}", f"/tarballs/{name}-{mock_upstream.VERSION}.tar")
+        for path in (f"/packages/{name}", f"/tarballs/{name}-{upstream_files.VERSION}.tar")
     ]
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
