@@ -16,7 +16,6 @@ from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.operations import version_solver
-from hexhub.mirror.releases import upstream_licenses
 from hexhub.mirror.releases.verdicts import PackageVerdicts
 from hexhub.mirror.toolchains import elixir_docs
 from hexhub.mirror.transfers.file_result import FileResult
@@ -193,7 +192,7 @@ async def _verdicts(mirror: Mirror, known: KnownPackage) -> PackageVerdicts:
     """Evaluate a package, and outwait a slow download of the tarball that has its license."""
     verdicts = await mirror.verdicts.of_package(known)
     if verdicts.error is not None and known.entry is not None:
-        path = tarball_path(known.name, upstream_licenses.newest(known.entry).version)
+        path = tarball_path(known.name, mirror.verdicts.stand_in(known.entry).version)
         if mirror.cache.running.is_fetching(path):
             await _until_fetched(mirror, path)
             return await mirror.verdicts.of_package(known)

@@ -16,7 +16,6 @@ from cachetools import LRUCache
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats.licenses.license_terms import LENGTH_MAX
 from hexhub.formats.packages import tarball
-from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -76,14 +75,26 @@ class UpstreamLicenses:
 
     async def cached(self, name: str, releases: list[wire.RegistryRelease]) -> dict[str, Licenses]:
         """Return the licenses of those releases whose tarballs are cached and readable."""
-        rows, found = self._index.tarballs(name), dict[str, Licenses]()
+        found = dict[str, Licenses]()
         with suppress(HubError):  # one failure of the storage predicts the others
             for release in releases:
-                row = rows.get(release.version)
+                row = self._index.get(tarball_path(name, release.version))
                 if row is not None and (licenses := await self.read(row)) is not None:
                     found[release.version] = licenses
                     self._record(name, release, row, licenses)
         return found
+
+    async def in_use(self, name: str, releases: list[wire.RegistryRelease]) -> dict[str, Licenses]:
+        """Like `cached`, without the tarballs that only a complete mirror has. They can be 1,000."""
+        rows = self._index.all_tarballs(name)
+        with self._index.store.view() as view:
+            uses = self._index.uses_among(view, list(rows.values()))
+        used = {
+            version
+            for version, row in rows.items()
+            if not (row.is_fill or row.is_transferred) or row.path in uses
+        }
+        return await self.cached(name, [each for each in releases if each.version in used])
 
     def _record(
         self, name: str, release: wire.RegistryRelease, row: CachedFile, declared: Licenses
@@ -114,12 +125,6 @@ class UpstreamLicenses:
             body = await self._files.read(row)
             self._parsed[row.checksum] = await self._files.on_thread(lambda: parse(body))
         return self._parsed[row.checksum]
-
-
-def newest(package: wire.RegistryPackage) -> wire.RegistryRelease:
-    """Return the release whose licenses stand in for unknown ones. The package must have one."""
-    stable = (each for each in reversed(package.releases) if is_stable(each.version))
-    return next(stable, package.releases[-1])
 
 
 def _in_document(body: bytes) -> Licenses:

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import chain
 
 from cluster import View
 from hexhub.derived.active_rules import ActiveRules
@@ -22,6 +23,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import HubError
+from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -30,7 +32,6 @@ from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.verified_files import VerifiedFiles
-from hexhub.mirror.releases import upstream_licenses
 from hexhub.mirror.releases.upstream_licenses import Licenses, UpstreamLicenses
 
 OFF_LOOP_RELEASES = 100
@@ -101,6 +102,15 @@ class UpstreamVerdicts:
         """Whether a `deny` rule blocks a release. That verdict needs no entry."""
         rules = self.rules
         return bool(rules.rules) and rules.applicable(name, version).deny is not None
+
+    def stand_in(self, package: wire.RegistryPackage) -> wire.RegistryRelease:
+        """Return the release whose licenses stand in for unknown ones. The package must have one."""
+        releases = package.releases[::-1]
+        stable = (each for each in releases if is_stable(each.version))
+        allowed = (
+            e for e in chain(stable, releases) if not self.is_denied(package.name, e.version)
+        )
+        return next(allowed, releases[0])
 
     def dependencies(self, name: str, *, of_package: bool = False) -> list[str]:
         """Return the paths whose invalidation ends the verdict of a release, or of all releases.
@@ -179,20 +189,20 @@ class UpstreamVerdicts:
         return found
 
     async def of_package(self, known: KnownPackage, *, download: bool = True) -> PackageVerdicts:
-        """Evaluate every release. At most the newest one's tarball is downloaded."""
+        """Evaluate every release. At most the `stand_in`'s tarball is downloaded."""
         rules, package = self.rules, known.entry
         if package is None or not package.releases or not rules.rules:
             return PackageVerdicts({})
         if download and rules.asks_for_licenses:
-            await self._request_license(known, upstream_licenses.newest(package).version)
+            await self._request_license(known, self.stand_in(package).version)
         own: Mapping[str, Licenses] = {}
         fallback, error, guessed = None, None, frozenset[str]()
         has_licenses = True
         if unknown := _without_licenses(rules, package):
-            own = await self._licenses.cached(known.name, unknown)
+            own = await self._licenses.in_use(known.name, unknown)
             unknown = [each for each in unknown if each.version not in own]
         if unknown:
-            newest = upstream_licenses.newest(package)
+            newest = self.stand_in(package)
             newest = replace(newest, licenses=own.get(newest.version, newest.licenses))
             has_licenses = newest.licenses is not None
             each_known = (own.get(one.version, one.licenses) for one in package.releases[::-1])

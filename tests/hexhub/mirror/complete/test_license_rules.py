@@ -1,0 +1,48 @@
+"""A license rule reads as few tarballs on a complete mirror as on any other hub."""
+
+import pytest
+
+from tests.hexhub.mirror.complete.fills import downloads, follow
+from tests.hexhub.mirror.read_ahead.walks import mirror_of
+from tests.hexhub.mirror.release_checks import add_rules, releases
+
+pytestmark = pytest.mark.extended
+
+VERSIONS = [f"1.0.{number}" for number in range(9)]
+
+
+def publish(world):
+    for version in VERSIONS:
+        world.upstream.publish(
+            "big", version, licenses=["AGPL-3.0" if version == "1.0.3" else "MIT"]
+        )
+
+
+def record_reads(node, monkeypatch):
+    licenses, paths = mirror_of(node).licenses, set()
+    read = licenses.read
+    monkeypatch.setattr(licenses, "read", lambda row: paths.add(row.path) or read(row))
+    return paths
+
+
+@pytest.mark.parametrize("origin", ["fill", "transfer"])
+async def test_an_entry_needs_one_tarball_and_a_download_its_own(world, node, monkeypatch, origin):
+    publish(world)
+    await follow(world, node)
+    if origin == "transfer":
+        await world.transfer(node, node := await world.start("gap", offline="true"))
+    await add_rules(node, "license deny AGPL-*")
+    paths = record_reads(node, monkeypatch)
+    assert list(await releases(node.hub.nobody, "/repo/packages/big")) == VERSIONS
+    assert paths == {"tarballs/big-1.0.8.tar"}
+
+    assert (await node.hub.nobody.get("/repo/tarballs/big-1.0.3.tar")).status == 403
+    assert "1.0.3" not in await releases(node.hub.nobody, "/repo/packages/big")
+
+
+async def test_a_denied_release_is_no_stand_in(world, node):
+    await add_rules(node, "license deny AGPL-*", "deny big == 1.0.8")
+    publish(world)
+    await follow(world, node)
+    assert list(await releases(node.hub.nobody, "/repo/packages/big")) == VERSIONS[:-1]
+    assert "tarballs/big-1.0.8.tar" not in downloads(world)
