@@ -28,13 +28,13 @@ class MirrorCollector(Collector):
         yield self._collect_signature_failures()
         if self.mirror is None:
             return
-        mirror = self.mirror
+        mirror, statistics = self.mirror, self.mirror.statistics()
         for name, meaning, label, counts in (
             (
                 "answers",
                 "Files served by the mirror, by state.",
                 "state",
-                mirror.cache.answers,
+                statistics.answers,
             ),
             ("refused", "Requests refused by rules.", "kind", mirror.active_rules.refused),
             ("upstream_requests", "Requests to the upstream.", "result", mirror.upstream.results),
@@ -57,13 +57,13 @@ class MirrorCollector(Collector):
         yield GaugeMetricFamily(
             "hexhub_mirror_fetches",
             "Files being fetched from the upstream.",
-            value=mirror.cache.under_way,
+            value=statistics.under_way,
         )
         yield GaugeMetricFamily(
             "hexhub_mirror_lists_current",
             "1 while the upstream's polled lists are recent enough to serve packages without "
             "revalidation.",
-            value=float(mirror.poller.is_current),
+            value=float(statistics.are_lists_current),
         )
         yield GaugeMetricFamily(
             "hexhub_mirror_upstream_slow",
@@ -73,9 +73,9 @@ class MirrorCollector(Collector):
         yield GaugeMetricFamily(
             "hexhub_mirror_read_ahead_degraded",
             "1 while read-ahead has been suspended for a day or more.",
-            value=float(mirror.read_ahead.allowance.lasting_suspension is not None),
+            value=float(statistics.lasting_suspension is not None),
         )
-        yield from _collect_complete(mirror.complete.status())
+        yield from _collect_complete(statistics.complete)
 
     def _collect_signature_failures(self) -> Metric:
         family = GaugeMetricFamily(

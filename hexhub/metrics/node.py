@@ -136,7 +136,7 @@ class NodeCollector(Collector):
         if self._summed:
             family.add_metric(["mails"], self._sums["mails"])
         family.add_metric(["objects"], hub.storage.behind)
-        family.add_metric(["upstream"], hub.mirror.cache.under_way if hub.mirror else 0)
+        family.add_metric(["upstream"], hub.mirror.statistics().under_way if hub.mirror else 0)
         yield family
 
 

@@ -21,6 +21,7 @@ from hexhub.mirror.cache.quota import HEADROOM_SHARE, READ_AHEAD_SHARE, Quota
 from hexhub.mirror.cache.totals import CacheTotals, group_of
 from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.schema import CachedFile
@@ -181,6 +182,15 @@ class Eviction:
         if self._quota.limit and not self._upstream.settings.offline:
             await self._evict_selected(self._select(self._quota.limit))
 
+    @property
+    def needs_headroom(self) -> bool:
+        """Below the quota, only a recent response shows that an evicted file could be replaced."""
+        at = self._upstream.valid_at
+        is_working = at is not None and abs(self._cache.now() - at) < CURRENT_FOR
+        is_working = is_working and not self._upstream.background_obstacle()
+        quota = self._quota
+        return not quota.is_below(READ_AHEAD_SHARE) and (quota.is_exceeded or is_working)
+
     async def make_headroom(self, selected: Container[str]) -> None:
         """Evict the files that are neither in use nor `selected`, so that read-ahead has room."""
         quota, now, last = self._quota, self._cache.now(), self._headroom_at
@@ -190,8 +200,13 @@ class Eviction:
         def is_needed(row: CachedFile) -> bool:
             return row.path in selected or self._usage.includes(row)
 
+        before = (await self.measure()).used
         await self._evict_selected(self._select(int(quota.limit * HEADROOM_SHARE), is_needed))
         self._headroom_at = None if (await self.measure()).is_below(READ_AHEAD_SHARE) else now
+        if (size := before - quota.used) > 0:
+            structlog.get_logger().info(
+                "evicted unused files to make room in the quota", bytes=size
+            )
 
     async def _evict_selected(self, batches: AsyncIterator[list[CachedFile]]) -> None:
         covered: dict[str, bool] = {}

@@ -1,23 +1,22 @@
 """The upstream mirror: controls which files are requested and which are served.
 
 Every upstream file, cached or not, is served through this module. It withholds private names,
-applies release rules and verifies content for both mirror URLs.
+applies release rules and verifies content for both mirror URLs. `assembly.py` builds its parts.
 """
 
 from __future__ import annotations
 
 import asyncio
 import random
+from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
-from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.precedence import RuleSet
@@ -25,32 +24,24 @@ from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import docs_path
-from hexhub.mirror.background.allowance import Allowance
-from hexhub.mirror.background.downloader import BudgetedDownloader
-from hexhub.mirror.background.expiry import Expiry
+from hexhub.mirror.background.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.complete_mode import CompleteMode
-from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
+from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
-from hexhub.mirror.cache.policies import CachePolicy, CacheResult
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.cache.quota import Quota
+from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.cache.totals import CacheTotals
-from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
-from hexhub.mirror.complete.allowance import FillAllowance
 from hexhub.mirror.complete.complete_mirror import CompleteMirror
-from hexhub.mirror.complete.coverage import Coverage
-from hexhub.mirror.complete.fill import Fill
-from hexhub.mirror.complete.gaps import GapFinder
-from hexhub.mirror.complete.package_fill import PackageFill
+from hexhub.mirror.complete.status import Status
 from hexhub.mirror.eviction import Eviction
-from hexhub.mirror.read_ahead.steps import Steps
-from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
+from hexhub.mirror.path_policies import PathPolicies
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.access_probe import AccessProbe
@@ -84,158 +75,94 @@ from hexhub.storage.damage import Damaged
 if TYPE_CHECKING:
     from cluster import Store
     from hexhub.storage import Storage
-    from hexhub.storage.caches.memory import SmallBlobs
-
-T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 PROBE_EVERY_S = 3.0
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Statistics:
+    """This node's counters and conditions, for the metrics, the pages and the admin API."""
+
+    answers: Counter[str]
+    """Responses by state, and rejected downloads."""
+    under_way: int
+    are_lists_current: bool
+    has_read_ahead: bool
+    suspension: str | None
+    """Why read-ahead is suspended."""
+    lasting_suspension: tuple[datetime, str] | None
+    complete: Status
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
 class Mirror:
-    def __init__(
-        self,
-        upstream: Upstream,
-        store: Store,
-        storage: Storage,
-        small: SmallBlobs,
-        trust: Trust,
-        clock: Clock,
-        *,
-        active_rules: ActiveRules,
-        folder: Path,
-        open_coordinator: Callable[[Mirror], Coordinator] = lambda mirror: SingleNode(),
-    ) -> None:
-        self.upstream = upstream
-        self.coordinator = coordinator = open_coordinator(self)
-        self.is_public = upstream.name == PUBLIC
-        self.trust = trust
-        self.index = index = CacheIndex(
-            store, clock, upstream.name, trust.accepts, lambda: upstream.settings.offline
-        )
-        self.totals = CacheTotals(index)
-        usage = Usage(index, self.totals, clock.now)
-        self.cached = Inventory(self.index)
-        """The view of `index` for code outside this package."""
-        self.store = store
-        self.cache = cache = FileCache(
-            upstream, self.index, storage, small, clock, trust, coordinator, folder
-        )
-        self.signature_failures = self.cache.signature_failures
-        self.signature_retries = SignatureRetries(self.cache, self.cache_policy)
-        self.facts = FactStore(self.index, clock)
-        self.detection = HubDetection(
-            upstream,
-            folder / f"{upstream.name}.is-hub",
-            has_own_key=not trust.has_hexpm_key,
-        )
-        mode = CompleteMode(upstream, index, self.detection)
-        self._relay = HeaderRelay(upstream, index, cache, coordinator, mode)
-        self.verified = files = VerifiedFiles(
-            self.index, self.cache, storage, small, self.facts, self.detection
-        )
-        self.names = PrivateNames(upstream, index, cache, files)
-        self.poller = ListPoller(upstream, index, cache, files, mode)
-        self.refresher = PackageRefresher(
-            index,
-            self.totals,
-            cache,
-            files,
-            self.poller,
-            coordinator,
-            mode,
-            self.names.require_public,
-        )
-        self.releases = ReleaseStatuses(
-            upstream,
-            index,
-            cache,
-            files,
-            self.poller,
-            self.names,
-            active_rules,
-            self.detection,
-            self._relay,
-        )
-        self.licenses = UpstreamLicenses(index, cache, files, self.names)
-        self.verdicts = UpstreamVerdicts(
-            upstream, index, cache, files, self.licenses, active_rules, self.detection, self.poller
-        )
-        self.search = UpstreamSearch(upstream, cache, files, self.names)
-        self.offline = OfflineRegistry(upstream, index, files, self.names, self.totals)
-        self.installers = Installers(index, cache, files, usage)
-        self.builds = Builds(index, cache, files, usage)
-        self.elixir_docs = ElixirDocs(index, cache, files)
-        self.imports = CacheImport(index, cache, files, self.releases, self.cache_policy)
-        self.prefetched = PrefetchedFiles(self.index, self.releases, self.names)
-        self.transparent_use = TransparentUse(store, clock, upstream.name)
-        self.quota = Quota()
-        self.eviction = Eviction(
-            upstream, index, cache, files.facts, self.prefetched, self.quota, self.totals, usage
-        )
-        self.access_probe = AccessProbe(upstream, index)
-        allowance = Allowance(upstream, self.detection, store, storage, clock, self.quota)
-        self.now = clock.now
-        self.active_rules = active_rules
-        self.read_ahead = self._open_read_ahead(mode, usage, allowance)
-        self.complete = self._open_complete(mode, allowance, clock)
-        self._storage = storage
-        self._tarballs = TarballDownloads(
-            upstream, index, cache, files, self.names, self.releases, self.verdicts, self.detection
-        )
+    upstream: Upstream
+    trust: Trust
+    coordinator: Coordinator
+    store: Store
+    active_rules: ActiveRules
+    now: Callable[[], datetime]
+    index: CacheIndex
+    cached: Inventory
+    """The view of `index` for code outside this package."""
+    totals: CacheTotals
+    quota: Quota
+    cache: FileCache
+    verified: VerifiedFiles
+    facts: FactStore
+    detection: HubDetection
+    names: PrivateNames
+    poller: ListPoller
+    refresher: PackageRefresher
+    releases: ReleaseStatuses
+    licenses: UpstreamLicenses
+    verdicts: UpstreamVerdicts
+    search: UpstreamSearch
+    offline: OfflineRegistry
+    installers: Installers
+    builds: Builds
+    elixir_docs: ElixirDocs
+    policies: PathPolicies
+    imports: CacheImport
+    signature_retries: SignatureRetries
+    prefetched: PrefetchedFiles
+    transparent_use: TransparentUse
+    eviction: Eviction
+    access_probe: AccessProbe
+    read_ahead: ReadAhead
+    complete: CompleteMirror
+    _queue: DownloadQueue
+    _relay: HeaderRelay
+    _storage: Storage
+    _tarballs: TarballDownloads
 
-    def _open_read_ahead(self, mode: CompleteMode, usage: Usage, allowance: Allowance) -> ReadAhead:
-        index, cache, coordinator = self.index, self.cache, self.coordinator
-        downloader = BudgetedDownloader(index, cache, self.names, allowance)
-        steps = Steps(
-            index, cache, self.verified, self.names, self.verdicts, downloader, coordinator
-        )
-        toolchains = ToolchainReadAhead(
-            index, self.installers, self.builds, allowance, downloader, coordinator, self.now
-        )
-        expiry = Expiry(index, self.totals, mode, self.now)
-        return ReadAhead(
-            index,
-            usage,
-            self.poller,
-            self.active_rules,
-            allowance,
-            steps,
-            toolchains,
-            coordinator,
-            expiry,
-            self.eviction,
-        )
+    @property
+    def is_public(self) -> bool:
+        """Whether this mirrors the public upstream."""
+        return self.upstream.name == PUBLIC
 
-    def _open_complete(
-        self, mode: CompleteMode, read_ahead: Allowance, clock: Clock
-    ) -> CompleteMirror:
-        index, cache, files, poller = self.index, self.cache, self.verified, self.poller
-        finder = GapFinder(index, self.totals, files, self.names, self.verdicts, self.installers)
-        coverage = Coverage(index, files, finder, self.names, self.active_rules, clock.now)
-        allowance = FillAllowance(self.upstream, index, poller, mode, self.coordinator, read_ahead)
-        downloader = BudgetedDownloader(index, cache, self.names, allowance)
-        packages = PackageFill(
-            index, cache, files, poller, self.verdicts, self.installers, downloader
-        )
-        fill = Fill(index, coverage, packages, allowance, clock)
-        return CompleteMirror(
-            index,
-            self.totals,
-            mode,
-            poller,
-            self.installers,
-            coverage,
-            fill,
-            allowance,
-            self.coordinator,
-            clock,
-        )
+    @property
+    def signature_failures(self) -> SignatureFailures:
+        """The files whose signature is invalid now."""
+        return self.cache.signature_failures
 
     @property
     def rules(self) -> RuleSet:
         """The rules for upstream releases."""
         return self.verdicts.rules
+
+    def statistics(self) -> Statistics:
+        """Return the current values. This scans nothing."""
+        return Statistics(
+            answers=self.cache.answers.copy(),
+            under_way=self.cache.under_way,
+            are_lists_current=self.poller.is_current,
+            has_read_ahead=self._queue.has_read_ahead,
+            suspension=self.read_ahead.suspension.reason,
+            lasting_suspension=self.read_ahead.suspension.lasting,
+            complete=self.complete.status(),
+        )
 
     def adjust(self, settings: UpstreamSettings) -> None:
         """Apply new settings. The caller clears the response cache."""
@@ -326,41 +253,10 @@ class Mirror:
         await self.names.require_requestable(name)
         return await self.cache.get(f"api/{path}", self.verified.document)
 
-    async def cache_policy(self, path: str) -> CachePolicy:
-        """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
-        if self.is_public and path.startswith("installs/"):
-            return await self.installers.cache_policy(path.removeprefix("installs/"))
-        if self.is_public and path.startswith("builds/"):
-            return await self.builds.cache_policy(path.removeprefix("builds/"))
-        resource = resource_path.parse(path)
-        if resource is None:
-            raise NotFound(f"{path} is not a repository path")
-        policies = {
-            "names": self.verified.listing,
-            "versions": self.verified.listing,
-            "packages": self.verified.package,
-            "tarballs": self.verified.tarball,
-            "docs": self.verified.docs,
-        }
-        if resource.kind not in policies:
-            raise NotFound(f"{path} is not mirrored")
-        if resource.name:
-            self.names.require_public(resource.name)
-        return policies[resource.kind]
-
-    async def _download_policy(self, path: str) -> CachePolicy:
-        """Like `cache_policy`, but also for the files that cannot be imported."""
-        if path.startswith("api/"):
-            self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
-            return self.verified.document
-        if path in resource_path.KEY_LISTS:
-            return key_lists.POLICY
-        return await self.cache_policy(path)
-
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""
         path = request.path
-        policy = await self._download_policy(path)
+        policy = await self.policies.of_download(path)
         if policy is self.verified.tarball:
             await self._tarballs.require_listed(path)
         found = await self.cache.fetch_for_peer(
@@ -374,7 +270,7 @@ class Mirror:
         path = self.index.path_of(key)
         if path is None:
             raise NotFound
-        policy = await self._download_policy(path)
+        policy = await self.policies.of_download(path)
         await self.cache.repair(path, policy)
         await self.index.flush()
 

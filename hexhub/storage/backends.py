@@ -13,7 +13,7 @@ from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.custom import CustomStorage
-from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
+from hexhub.storage.disk.disk_reserve import UNLIMITED, CacheRoom, Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.storage.peers.storage import PeerStorage
@@ -88,15 +88,20 @@ def fetches_on_demand(storage: Storage) -> bool:
     return isinstance(storage, PeerStorage) and storage.on_demand
 
 
-async def is_caching_paused(storage: Storage) -> bool:
-    """Whether this node's disk is too full for further mirror files."""
+async def cache_room(storage: Storage) -> CacheRoom:
+    """Measure the space that this node's disk has for further mirror files."""
     directory = layers_of(storage).directory
     if fetches_on_demand(storage):
         directory = replica_cache_of(storage)
     try:
-        return directory is not None and await directory.reserve.is_caching_paused()
+        return UNLIMITED if directory is None else await directory.reserve.cache_room()
     except OSError:  # `writable` reports a missing or failed directory
-        return False
+        return UNLIMITED
+
+
+async def is_caching_paused(storage: Storage) -> bool:
+    """Whether this node's disk is too full for further mirror files."""
+    return (await cache_room(storage)).free <= 0
 
 
 async def require_room_to_cache(storage: Storage) -> None:

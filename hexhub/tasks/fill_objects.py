@@ -146,7 +146,8 @@ class FillObjects:
             async for rows in table_scans.rows(self._node.store, CachedFile):
                 self._add(row.path for row in rows if row.is_fill and row.checksum in reported)
             self._reported.difference_update(reported)
-        if destination is None:
+        if destination is None:  # no member can supply them
+            self._unavailable.update(self._missing)
             return
         if self._scan_due:
             self._scan_due = False
@@ -181,7 +182,9 @@ class FillObjects:
             return clock.monotonic() < until and not backfill.is_busy
 
         async def copy(paths: list[str]) -> None:
-            if await destination.local.reserve.is_caching_paused():
+            # Half, so that a member with an equal disk still copies the fill's last files.
+            room = await destination.local.reserve.cache_room()
+            if room.free <= room.headroom // 2:
                 raise StorageFull("the remaining space is for hosted and requested files")
             files = await self._read(paths)
             left = await _fetch(destination, set(files.values()))

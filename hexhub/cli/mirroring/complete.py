@@ -15,6 +15,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.mirroring.mirror import mirror
+from hexhub.formats.text.byte_counts import size
 from hexhub.formats.text.remaining_work import describe_remaining
 
 PATH = "/mirror/complete"
@@ -112,5 +113,7 @@ def _wait(options: Options, status: dict[str, Any]) -> dict[str, Any]:
 def _describe_rest(status: dict[str, Any]) -> str:
     if status["reason"]:
         return f": {status['reason']}"
+    if status.get("lacking_bytes"):  # a node before 0.11.0 does not estimate it
+        return f": about {size(status['lacking_bytes'])} more space is needed"
     left = describe_remaining(status["remaining_bytes"], status["remaining_seconds"])
     return f", {left}" if left else ""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from datetime import datetime, timedelta
 
 from hexhub.domain.operations import complete_mirror
@@ -37,6 +37,16 @@ class Expiry:
         for row in filter(None, map(self._index.get_any, list(self._index.removed))):
             if row.removed_at is not None and self._now() - row.removed_at >= REMOVAL_GRACE:
                 self._index.drop_unrequested(row)
+
+    async def retain(self, selected: Iterable[str]) -> None:
+        """Make read-ahead's files its own if the fill fetched them first, so that backups have them."""
+        index, size = self._index, complete_mirror.BATCH_MAX
+        paths = [row.path for row in map(index.get_any, selected) if row and row.is_fill]
+        for start in range(0, len(paths), size):
+            for path in (batch := paths[start : start + size]):
+                await index.wait_until_stored(path)
+            await index.commit(batch)
+            await index.store.transact(complete_mirror.leave_to_read_ahead, batch)
 
     async def is_due(self) -> bool:
         """Whether a day has passed, or the complete mirror was turned off."""

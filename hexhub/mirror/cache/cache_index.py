@@ -58,6 +58,8 @@ class CacheIndex:
         upstream: str = PUBLIC,
         accepts: Callable[[CachedFile], bool] = lambda row: True,
         is_offline: Callable[[], bool] = lambda: False,
+        *,
+        on_change: Callable[[str], None] = lambda key: None,
     ) -> None:
         self.is_offline = is_offline
         self.accepts = accepts
@@ -76,7 +78,7 @@ class CacheIndex:
         """Paths of cached tarballs that the upstream removed. Filled by `add_marks`."""
         self.failing: set[str] = set()
         """Paths whose rows record a signature failure. Also filled by `add_marks`."""
-        self.on_change: Callable[[str], None] = lambda key: None
+        self.on_change = on_change
         """Called with the key of each file that is added, replaced or removed."""
         self.watchers: list[Callable[[str | None], None]] = []
         """Each receives the path of a file that may have changed, or None for all files."""
@@ -96,6 +98,11 @@ class CacheIndex:
     def backlog(self) -> int:
         """The number of rows that await their transaction."""
         return len(self._waiting)
+
+    @property
+    def unstored_bytes(self) -> int:
+        """The size of the files that are served from memory until they are stored."""
+        return sum(row.size for row, _ in self._arriving.values())
 
     def key(self, path: str) -> str:
         """Return the key that identifies a file among those of all upstreams."""

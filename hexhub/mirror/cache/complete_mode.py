@@ -7,7 +7,6 @@ from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream
-from hexhub.mirror.signatures.trust import is_tls_only
 
 
 class CompleteMode:
@@ -41,6 +40,4 @@ class CompleteMode:
             return f"{KEY_UNKNOWN}; run {KEY_COMMAND}"
         if not settings.polling:
             return "polling is disabled; unset HEXHUB_UPSTREAM_POLLING"
-        if is_tls_only(self._index.get("versions")):
-            return "the upstream's versions file has no valid signature; run hexhub doctor"
         return None

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import TypeAlias
 
-from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, PeerHandlers, ValidatedFile
 
 
 class SingleNode:
@@ -15,6 +15,15 @@ class SingleNode:
     name = ""
     has_upstream_access = True
     substitutes: frozenset[str] = frozenset()
+
+    def serve(self, handlers: PeerHandlers) -> None:
+        """No member sends a request."""
+
+    def report_busy_link(self, is_awaited: bool) -> None:
+        """No member shares the link."""
+
+    def report_rate_limit(self) -> None:
+        """No member shares the limit."""
 
     async def fetch(
         self,

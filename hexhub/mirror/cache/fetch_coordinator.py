@@ -17,9 +17,10 @@ import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 import msgspec
 import structlog
@@ -98,8 +99,15 @@ class FetchReply(msgspec.Struct, frozen=True):
     read_ahead: bytes = b""
 
 
-Get: TypeAlias = Callable[[FetchRequest], Awaitable[ValidatedFile]]
-"""Fetches a file from the upstream on this node."""
+@dataclass(frozen=True, slots=True)
+class PeerHandlers:
+    get: Callable[[FetchRequest], Awaitable[ValidatedFile]]
+    """Fetches a file from the upstream on this node."""
+    progress_of: Callable[[str], Progress | None] = lambda path: None
+    on_link_busy: Callable[[bool], None] = lambda is_awaited: None
+    on_rate_limit: Callable[[], None] = lambda: None
+    read_ahead: Callable[[bytes], Awaitable[bytes]] | None = None
+
 
 _ask = msgspec.msgpack.Decoder(FetchRequest)
 _answer = msgspec.msgpack.Decoder(FetchReply)
@@ -114,19 +122,15 @@ class FetchCoordinator:
         streams: Streams,
         me: str,
         members: Callable[[], Sequence[Member]],
-        get: Get,
         clock: Clock,
         upstream: str = PUBLIC,
         health: MemberHealth | None = None,
-        progress_of: Callable[[str], Progress | None] = lambda path: None,
     ) -> None:
-        self._progress_of = progress_of
         self._health = health
         self._work = upstream_work(upstream)
         self._streams = streams
         self._me = me
         self._members = members
-        self._get = get
         self._clock = clock
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
         self._pool = StreamPool(streams, self._service)
@@ -136,11 +140,11 @@ class FetchCoordinator:
         self._closed = False
         self._reports = SingleFlight[None]()
         self._reported_at = {True: -math.inf, False: -math.inf}
-        self.on_link_busy: Callable[[bool], None] = lambda is_awaited: None
-        """Receives the other members' `report_busy_link`."""
-        self.on_rate_limit: Callable[[], None] = lambda: None
-        self.on_read_ahead: Callable[[bytes], Awaitable[bytes]] | None = None
-        streams.serve(self._service, self._serve)
+
+    def serve(self, handlers: PeerHandlers) -> None:
+        """Start to answer the other members. Call this before the first fetch."""
+        self._handlers = handlers
+        self._streams.serve(self._service, self._serve)
 
     async def fetch(
         self,
@@ -159,7 +163,7 @@ class FetchCoordinator:
         carried = tracing.context_headers()
         request = FetchRequest(path, newer_than, carried, wants_body, wants_body and stores_body)
         began = asyncio.get_running_loop().time()
-        found, progress = await self._request(member, request), self._progress_of(path)
+        found, progress = await self._request(member, request), self._handlers.progress_of(path)
         # After a slow download fails midway, the waiting members must not each start their own.
         failed_midway = found is None and progress is not None and progress.at > began
         if failed_midway and (successor := self.peer_for(path, (*skip, member))) is not None:
@@ -223,7 +227,7 @@ class FetchCoordinator:
     async def _limit_time(self, member: str, path: str) -> AsyncIterator[None]:
         """Raise TimeoutError if a member neither replies nor advances an archive in time."""
         wait_s = self._clock.timings.peer_fetch_s
-        if (progress := self._progress_of(path)) is None:
+        if (progress := self._handlers.progress_of(path)) is None:
             async with asyncio.timeout(wait_s):
                 yield
             return
@@ -379,18 +383,18 @@ class FetchCoordinator:
 
     async def _answer(self, ask: FetchRequest) -> FetchReply:
         if ask.is_link_busy:
-            self.on_link_busy(ask.is_awaited)
+            self._handlers.on_link_busy(ask.is_awaited)
             return FetchReply()
         if ask.is_rate_limited:
-            self.on_rate_limit()
+            self._handlers.on_rate_limit()
             return FetchReply()
-        if ask.read_ahead and self.on_read_ahead is not None:
-            return FetchReply(read_ahead=await self.on_read_ahead(ask.read_ahead))
+        if ask.read_ahead and self._handlers.read_ahead is not None:
+            return FetchReply(read_ahead=await self._handlers.read_ahead(ask.read_ahead))
         if ask.progress_of:
-            progress = self._progress_of(ask.progress_of)
+            progress = self._handlers.progress_of(ask.progress_of)
             return FetchReply(idle_s=progress.idle_s if progress else None)
         try:
-            found = await self._get(ask)
+            found = await self._handlers.get(ask)
         except NotFound:
             # Members before 0.7.0 accept `missing` without a second source.
             return FetchReply(missing=not (self._health and self._health.is_failing(self._work)))

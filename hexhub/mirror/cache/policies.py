@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
@@ -82,10 +82,6 @@ class CachePolicy:
     """Whether the file is imported from a complete mirror's export."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
-
-    def as_fill(self) -> CachePolicy:
-        """Return this policy for a download of the complete mirror."""
-        return replace(self, is_read_ahead=True, is_fill=True)
 
 
 @dataclass(frozen=True, slots=True)

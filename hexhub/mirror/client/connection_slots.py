@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+import heapq
+import itertools
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Literal, TypeAlias, get_args
@@ -25,7 +26,10 @@ class ConnectionSlots:
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._held = dict.fromkeys(get_args(Lane), 0)
-        self._queues = {lane: deque[asyncio.Future[None]]() for lane in get_args(Lane)}
+        self._queues = {
+            lane: list[tuple[int, int, asyncio.Future[None]]]() for lane in get_args(Lane)
+        }
+        self._arrivals = itertools.count()
 
     def resize(self, limit: int) -> None:
         """Change the limit. Requests in progress keep their slots."""
@@ -46,10 +50,10 @@ class ConnectionSlots:
         return self._held[lane] >= self.size(lane)
 
     @asynccontextmanager
-    async def hold(self, lane: Lane) -> AsyncIterator[None]:
-        """Wait for a slot and hold it for the block."""
+    async def hold(self, lane: Lane, priority: int = 0) -> AsyncIterator[None]:
+        """Wait for a slot and hold it for the block. In a lane, a lower `priority` goes first."""
         admitted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._queues[lane].append(admitted)
+        heapq.heappush(self._queues[lane], (priority, next(self._arrivals), admitted))
         self._admit()
         try:
             await admitted
@@ -67,7 +71,7 @@ class ConnectionSlots:
             limit = self.size(lane)
             total = max(1, self._limit // 2) if lane in ("read-ahead", "fill") else self._limit
             while queue and self._held[lane] < limit and sum(self._held.values()) < total:
-                admitted = queue.popleft()
+                *_, admitted = heapq.heappop(queue)
                 if not admitted.done():
                     self._held[lane] += 1
                     admitted.set_result(None)

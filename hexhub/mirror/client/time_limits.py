@@ -38,7 +38,12 @@ class Preempted(Unreachable):
 
 
 class TimeLimits:
-    def __init__(self, settings: Callable[[], UpstreamSettings], timings: Timings) -> None:
+    def __init__(
+        self,
+        settings: Callable[[], UpstreamSettings],
+        timings: Timings,
+        on_slow_progress: Callable[[bool], None],
+    ) -> None:
         self._settings = settings
         self._timings = timings
         self.archives = Progress()
@@ -48,7 +53,7 @@ class TimeLimits:
         """Advances with the slow archives of other members, which usually share the link."""
         self._awaited_archives = Progress()
         """Advances with the slow archives that a client has requested, on any voter."""
-        self.on_slow_progress: Callable[[bool], None] = lambda is_awaited: None
+        self._on_slow_progress = on_slow_progress
 
     def record_members_archive(self, is_awaited: bool) -> None:
         """Record another member's `on_slow_progress`."""
@@ -125,12 +130,14 @@ class TimeLimits:
     ) -> AsyncIterator[Callable[[int], None]]:
         """Record an archive's progress. Raises TimeoutError if neither it nor the link has any."""
         own, any_byte, is_slow, received = Progress(), Progress(), False, 0
+        timer: asyncio.TimerHandle | None
         for each in (archive, any_byte):
             each.follow(self.slow_archives)
 
         def count(size: int) -> None:
-            nonlocal received
+            nonlocal received, timer
             received += size
+            timer = timer or call_later(SLOW_S, report_slow)
             if is_slow and not archive.is_awaited and self.is_client_slow:
                 raise Preempted(received)
             any_byte.advance()
@@ -148,14 +155,17 @@ class TimeLimits:
                 self._awaited_archives.advance()
             if own.idle_s < self._stall_s:
                 self.slow_archives.advance(own.idle_s)
-                self.on_slow_progress(archive.is_awaited)
+                self._on_slow_progress(archive.is_awaited)
 
-        timer = asyncio.get_running_loop().call_later(SLOW_S, report_slow)
+        # A slow first byte fills no link, and matters only if a client waits for it.
+        call_later = asyncio.get_running_loop().call_later
+        timer = call_later(SLOW_S, report_slow) if archive.is_awaited else None
         try:
             async with any_byte.timeout(self._stall_s, idle_s=self._stall_s):
                 yield count
         finally:
-            timer.cancel()
+            if timer is not None:
+                timer.cancel()
 
     def classify(self, error: Exception) -> Retryable:
         """Wrap a network error."""

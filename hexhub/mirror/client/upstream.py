@@ -98,7 +98,16 @@ class KeyRejected(BadUpstreamResponse):
 
 
 class Upstream:
-    def __init__(self, settings: UpstreamSettings, spool: Spool, clock: Clock) -> None:
+    def __init__(
+        self,
+        settings: UpstreamSettings,
+        spool: Spool,
+        clock: Clock,
+        *,
+        watch: Watch = unwatched,
+        on_rate_limit: Callable[[], None] = lambda: None,
+        on_slow_progress: Callable[[bool], None] = lambda is_awaited: None,
+    ) -> None:
         now, self._clock = clock.now, clock
         self.settings = settings
         self.circuits: dict[Site, SiteCircuit] = {
@@ -111,23 +120,25 @@ class Upstream:
         """For `names` and `versions`, so that failing polls cannot stop downloads either."""
         self._read_ahead_circuit = Circuit(now, single_probe=False)
         self._read_ahead_resumes_at = 0.0
-        self.on_rate_limit: Callable[[], None] = lambda: None
+        self._on_rate_limit = on_rate_limit
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.valid_responses = 0
         """The repository files that passed verification or were unchanged."""
+        self.valid_at: datetime | None = None
+        """The time of the latest one."""
         self.valid_entries = 0
         """Those of them that are a package's registry entry."""
         self.failed_tarballs: deque[str] = deque(maxlen=PROBED_FILES)
         """The latest paths that failed since a tarball last arrived."""
         self.has_sent_hub_header = False
         self.has_sent_relay_header = False
-        self.watch: Watch = unwatched
+        self.watch = watch
         self.spool = spool
         self._refusals = refusal_messages.RefusalLog(settings.name, clock)
         self._slots = ConnectionSlots(settings.connections)
-        self.limits = TimeLimits(lambda: self.settings, clock.timings)
+        self.limits = TimeLimits(lambda: self.settings, clock.timings, on_slow_progress)
         self._client = http_client.Client(
             user_agent=settings.user_agent,
             time_s=settings.timeout_s,
@@ -162,7 +173,7 @@ class Upstream:
         """Whether a site's latest requests took more than half of `wait_s`."""
         return self._latencies[site].slow
 
-    def background_obstacle(self, *, may_fill_link: bool = False) -> str | None:
+    def background_obstacle(self, *, is_fill: bool = False) -> str | None:
         """Return why the upstream or the link cannot take requests that no client awaits."""
         if self.settings.offline:
             return "the mirror is offline or paused"
@@ -170,14 +181,16 @@ class Upstream:
             return "the upstream returned 429 in the last hour"
         if self.circuit.state != "closed" or self._read_ahead_circuit.state == "open":
             return "requests to the upstream fail"
-        is_busy = self.limits.is_client_slow if may_fill_link else self.limits.is_link_busy
-        if self.is_slow("repo") or is_busy:
+        # The fill may saturate the link, which must not suspend read-ahead either.
+        is_busy = self.limits.is_client_slow if self.settings.complete else self.limits.is_link_busy
+        # The fill's few connections protect clients, and a slow upstream can stay slow for good.
+        if is_busy or (self.is_slow("repo") and not is_fill):
             return "the upstream or its link is slow"
         return None
 
-    def spare_connection(self, lane: Lane = "read-ahead") -> AbstractAsyncContextManager[None]:
-        """Hold a connection for read-ahead. Its fetch starts afterwards, so no client joins a queue."""
-        return self._slots.hold(lane)
+    def spare_connection(self, lane: Lane, priority: int) -> AbstractAsyncContextManager[None]:
+        """Hold a background connection. Its fetch starts afterwards, so no client joins a queue."""
+        return self._slots.hold(lane, priority)
 
     def pause_read_ahead(self) -> None:
         """React to a 429 for this node or another member."""
@@ -206,7 +219,8 @@ class Upstream:
 
         A request that is not `urgent` waits while urgent ones need the connections. An archive has
         a `progress`, and outlasts the default timeout for as long as it advances. Read-ahead
-        holds a `spare_connection`, makes one attempt, and has its own circuit breaker.
+        holds a `spare_connection`, makes one attempt, has its own circuit breaker, and does not
+        affect `is_slow`.
         Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
         """
         if self.settings.offline:
@@ -231,8 +245,9 @@ class Upstream:
                     result = unchanged(fetched)
                 else:
                     result = await self._consume(fetched, take)
-            self.valid_responses += site == "repo"
-            self.valid_entries += site == "repo" and path.startswith("packages/")
+            if site == "repo":
+                self.valid_responses, self.valid_at = self.valid_responses + 1, self._clock.now()
+                self.valid_entries += path.startswith("packages/")
             return result
 
         try:
@@ -405,7 +420,9 @@ class Upstream:
                 try:
                     # Once an archive advances, only its failure is suspicious.
                     async with self.limits.apply(site, progress, watching.close) as count:
-                        reply = await self._request(site, path, stack, size_max, traced, count)
+                        reply = await self._request(
+                            site, path, stack, size_max, traced, count, is_timed=not is_read_ahead
+                        )
                 except (Retryable, BadUpstreamResponse):
                     suspect()
                     self._record_tarball(path, has_failed=True)
@@ -450,6 +467,8 @@ class Upstream:
         size_max: int,
         headers: dict[str, str],
         count: Callable[[int], None] | None = None,
+        *,
+        is_timed: bool = True,
     ) -> Fetched | ResponseInfo:
         """The caller limits the total time. `count` receives the size of each piece of an archive."""
         base = self.settings.root_url if path in KEY_LISTS else self.settings.urls[site]
@@ -467,8 +486,9 @@ class Upstream:
             partial(self._request_probe, site),
             self._clock.timings,
         )
+        timing = self.measure(site, path) if is_timed else nullcontext(lambda: None)
         try:
-            with self.measure(site, path) as responded, waiting as end_wait:
+            with timing as responded, waiting as end_wait:
                 async with request as response:
                     responded()
                     end_wait(response.status)
@@ -479,7 +499,7 @@ class Upstream:
                         return info
                     if response.status == 429 and site == "repo":
                         self.pause_read_ahead()
-                        self.on_rate_limit()
+                        self._on_rate_limit()
                     self._check(response)
                     return await receive(response, info, self.spool, stack, size_max, count)
         except TooLarge:

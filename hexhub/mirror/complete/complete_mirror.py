@@ -7,24 +7,21 @@ from datetime import timedelta
 from hexhub.clock import Clock
 from hexhub.domain.operations import complete_mirror
 from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
+from hexhub.mirror.background.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.totals import CacheTotals
-from hexhub.mirror.complete.allowance import FillAllowance
 from hexhub.mirror.complete.coverage import Coverage
 from hexhub.mirror.complete.fill import Fill
 from hexhub.mirror.complete.gaps import Cause
 from hexhub.mirror.complete.status import Progress, State, Status
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
-from hexhub.mirror.toolchains.installs import Installers
 from hexhub.runtime.task_runner import Task
 
 DEGRADED_AFTER = timedelta(hours=1)
 FAILED_SHARE = 0.001
 """A public registry has a few broken files, which no operator can repair."""
-INSTALLERS_EVERY = timedelta(hours=1)
-INSTALLERS_RETRY = timedelta(minutes=10)
 COVERAGE_DEBOUNCE_S = 1.0
 FILL_EVERY_S = 5.0
 """How soon the fill resumes after a failover or an obstacle."""
@@ -39,23 +36,20 @@ class CompleteMirror:
         totals: CacheTotals,
         mode: CompleteMode,
         poller: ListPoller,
-        installers: Installers,
         coverage: Coverage,
         fill: Fill,
-        allowance: FillAllowance,
+        queue: DownloadQueue,
         coordinator: Coordinator,
         clock: Clock,
     ) -> None:
         self._index = index
         self._totals = totals
         self._poller = poller
-        self._installers = installers
         self._fill = fill
-        self._allowance = allowance
+        self._queue = queue
         self._coordinator = coordinator
         self._now = clock.now
         self._progress = Progress(clock.now())
-        self._installers_due = clock.now()
         self._bytes = self._mean_size = 0
         self.mode = mode
         self.coverage = coverage
@@ -81,7 +75,7 @@ class CompleteMirror:
 
     def note_setting(self) -> None:
         """React to a change of the setting."""
-        self._progress, self._installers_due = Progress(self._now()), self._now()
+        self._progress, self._fill.installers_due = Progress(self._now()), self._now()
         self.coverage.changed.set()
         self._poller.poll_soon()
 
@@ -93,6 +87,7 @@ class CompleteMirror:
             return
         totals = await self._totals.read()  # first, because the comparison uses its groups
         await coverage.update()
+        await self._queue.space.measure()
         if coverage.is_known:
             stored = coverage.files - coverage.missing.total()
             self._progress.record(self._now(), stored, coverage.missing[Cause.PENDING])
@@ -106,19 +101,8 @@ class CompleteMirror:
         if not self.mode.is_enabled:
             await self._fill.delete_records()
         elif self.mode.is_active and self.coverage.is_known:
-            self._allowance.quota.used = (await self._totals.read()).quota_bytes
-            await self._refresh_installers()
+            self._queue.space.quota.used = (await self._totals.read()).quota_bytes
             await self._fill.run()
-
-    async def _refresh_installers(self) -> None:
-        allowance = self._allowance
-        if self._now() < self._installers_due or allowance.obstacle:
-            return
-        if await allowance.lack_of_space() is None:
-            async with allowance.connection():
-                errors = await self._installers.refresh_lists()
-            self._installers_due = self._now() + (INSTALLERS_RETRY if errors else INSTALLERS_EVERY)
-            await self._fill.record_installer_lists(errors, self._installers_due)
 
     def status(self) -> Status:
         """Return the state as this node sees it. This scans nothing."""
@@ -136,9 +120,11 @@ class CompleteMirror:
             stopped = complete_mirror.stop_reason(view)
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
         pending = min(pending + len(self.unavailable), coverage.files - failed - excluded)
-        stopped = stopped if pending or failed else None
-        reason = PAUSED if self._index.is_offline() else stopped or self._allowance.obstacle
+        stopped = (stopped if pending or failed else None) or self._describe_outdated_lists()
+        reason = PAUSED if self._index.is_offline() else stopped or self._queue.fill_obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
+        remaining = self._mean_size * coverage.pending_tarballs if self._mean_size else None
+        shortfall = 0 if stopped else max(0, (remaining or 0) - self._queue.space.left_for_fill)
         return Status(
             state=State.FILLING if pending or not coverage.complete_at else State.COMPLETE,
             reason=reason,
@@ -150,12 +136,18 @@ class CompleteMirror:
             pending=pending,
             failed=failed,
             excluded=excluded,
-            remaining_bytes=self._mean_size * coverage.pending_tarballs
-            if self._mean_size
-            else None,
+            remaining_bytes=remaining,
+            lacking_bytes=int(shortfall),
             remaining_seconds=None if reason else self._progress.remaining_seconds(pending),
-            is_degraded=stopped is not None or has_failures or (is_stalled and pending > 0),
+            is_degraded=bool(stopped or shortfall or has_failures or (is_stalled and pending)),
         )
+
+    def _describe_outdated_lists(self) -> str | None:
+        """In an outage, an old mirror is the best there is. Otherwise, it lacks the newest releases."""
+        failure, listed_at = self._poller.failed_while_working, self.coverage.listed_at
+        if failure is None or listed_at is None or failure[0] - listed_at < DEGRADED_AFTER:
+            return None
+        return f"the upstream responds, but its lists are unavailable ({failure[1]})"
 
     def _describe_wait(self) -> str:
         if self.mode.awaits_upgrade:
@@ -163,6 +155,6 @@ class CompleteMirror:
         if self._index.get("versions") is None:
             is_blocked = self._poller.is_failing or self._index.is_offline()
             return (
-                is_blocked and self._allowance.obstacle
+                is_blocked and self._queue.fill_obstacle
             ) or "the upstream's lists are being downloaded"
         return "the cache is being compared with the upstream's lists"

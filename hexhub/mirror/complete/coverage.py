@@ -9,7 +9,6 @@ import asyncio
 from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Callable
 from datetime import datetime, timedelta
-from enum import IntEnum, auto
 
 import msgspec
 
@@ -17,6 +16,7 @@ from cluster import Change
 from hexhub.derived import table_scans
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.formats.repository.resource_path import entry_path
+from hexhub.mirror.background.queue import Priority
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, GapFinder, PackageGaps
 from hexhub.mirror.registry.private_names import PrivateNames
@@ -27,16 +27,6 @@ from hexhub.schema import CachedFileUse, FillFailure
 RECHECK_EVERY = timedelta(hours=1)
 """For the incomplete packages. A rule can expire without a change of any row."""
 BATCH_PACKAGES = 20
-
-
-class Priority(IntEnum):
-    """The order of the fill."""
-
-    NEW_RELEASE = auto()
-    USED = auto()
-    NEWEST = auto()
-    REST = auto()
-    RETRY = auto()
 
 
 class _Incomplete(msgspec.Struct, frozen=True, gc=False):
@@ -84,7 +74,7 @@ class Coverage:
         self._dirty: set[str] = set()
         self._listed: dict[str, int] = {}
         self._incomplete: dict[str, _Incomplete] = {}
-        self._queues = {each: OrderedDict[str, None]() for each in Priority}
+        self._queues = {each: OrderedDict[str, None]() for each in Priority if each.is_fill}
         self._rechecked: tuple[object, datetime] = (self._revision(), self._now())
         self.files = 0
         """The number of files that the upstream lists."""
@@ -92,6 +82,8 @@ class Coverage:
         self.pending_tarballs = 0
         self.is_known = False
         """Whether every package has been examined."""
+        self.listed_at: datetime | None = None
+        """When the upstream last confirmed the lists."""
         self.complete_at: datetime | None = None
         """The time of the latest lists for which no file was pending."""
 
@@ -135,7 +127,7 @@ class Coverage:
                     await self.examine(name)
                 if number % BATCH_PACKAGES == 0:
                     await asyncio.sleep(0)
-            self.is_known = self._versions is versions
+            self.is_known, self.listed_at = self._versions is versions, lists.as_of
             if self.is_known and not self.missing[Cause.PENDING] and not self.running:
                 self.complete_at = lists.as_of
 

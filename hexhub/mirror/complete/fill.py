@@ -1,33 +1,37 @@
-"""Works through the queue of incomplete packages on one member, and records the failures."""
+"""Selects the missing files of the incomplete packages on one member, and records the failures."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta
+from functools import partial
 
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.operations import complete_mirror
-from hexhub.mirror.background.downloader import Postponed
+from hexhub.mirror.background.queue import NOT_STORED, DownloadQueue, Postponed, Priority
+from hexhub.mirror.cache.backoff import retry_time
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.complete.allowance import FillAllowance
-from hexhub.mirror.complete.coverage import Coverage, Priority
+from hexhub.mirror.complete.coverage import Coverage
 from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, is_installer_list
 from hexhub.mirror.complete.package_fill import Attempts, PackageFill
+from hexhub.mirror.toolchains.installs import Installers
 from hexhub.schema import FillFailure
 
 WORKERS = 24
 """More than the connections, because each package also waits for its storage write."""
 TURN_FILES = 25
 """A package with many releases takes several turns, so that a new release never waits long."""
-RETRY_MIN = timedelta(seconds=25)
-RETRY_MAX = timedelta(hours=6)
 FAILURES_MAX = 100
 """Consecutive new failures of entries or of tarballs, as behind a web filter, pause the fill."""
 FAILURE_PAUSE = timedelta(minutes=10)
-NOT_STORED = "the file could not be stored; check the storage and the log"
+INSTALLERS_EVERY = timedelta(hours=1)
+NO_SPACE = {
+    "volume": "the rest of the volume is reserved for the packages in use; enlarge it",
+    "quota": "the cache has reached 90% of its quota; raise it",
+}
 OUTDATED_ENTRY = "the entry lacks a release that the upstream lists"
 
 
@@ -37,14 +41,17 @@ class Fill:
         index: CacheIndex,
         coverage: Coverage,
         packages: PackageFill,
-        allowance: FillAllowance,
+        installers: Installers,
+        queue: DownloadQueue,
         clock: Clock,
     ) -> None:
         self._index = index
         self._store = index.store
         self._coverage = coverage
         self._packages = packages
-        self._allowance = allowance
+        self._installers = installers
+        self._queue = queue
+        self.installers_due = clock.now()
         self._now = clock.now
         self._running = coverage.running
         self._is_stopping = False
@@ -53,8 +60,9 @@ class Fill:
 
     async def run(self) -> None:
         """Download until the queue is empty or a limit applies. Raises ClusterError."""
+        await self._refresh_installers()
         is_stopped = await self._publish_stop()
-        if self._coverage.is_queued and not (is_stopped or self._allowance.obstacle):
+        if self._coverage.is_queued and not (is_stopped or self._queue.fill_obstacle):
             await self._store.barrier()  # the previous member's rows, and no fill without a quorum
             self._is_stopping = False
             await self._work()
@@ -71,7 +79,12 @@ class Fill:
     async def _stop_reason(self) -> str | None:
         if self._paused is not None and abs(self._now() - self._paused[0]) < FAILURE_PAUSE:
             return self._paused[1]
-        return await self._allowance.lack_of_space()
+        return await self._lack_of_space()
+
+    async def _lack_of_space(self) -> str | None:
+        await self._queue.space.measure(0)
+        lack = self._queue.space.lack(is_fill=True, counts_for_quota=True)
+        return lack and f"{NO_SPACE[lack]}, or turn off the complete mirror"
 
     async def _work(self) -> None:
         """Start packages as they are queued, so that one slow download delays no other."""
@@ -102,20 +115,22 @@ class Fill:
         coverage, attempts = self._coverage, Attempts()
         found = await coverage.examine(name)
         gaps = coverage.due(found)
-        if coverage.priority(name, found) is Priority.NEWEST:
+        priority = coverage.priority(name, found) or Priority.RETRY
+        if priority is Priority.NEWEST:
             gaps = [gap for gap in gaps if not gap.version or gap.path == found.newest]
         for row in found.unlisted:
             self._index.drop_unrequested(row)
+        width = WORKERS // len(self._running)  # the last, large packages use every connection
         try:
-            await self._packages.run(name, gaps[:TURN_FILES], attempts)
+            await self._packages.run(name, gaps[:TURN_FILES], priority, attempts, width)
         except Postponed:
             self._is_stopping = True
         for path in attempts:
             await self._index.wait_until_stored(path)
         found = await coverage.examine(name)
-        is_missing = any(gap.path in attempts for gap in found.gaps)
-        if is_missing and await self._allowance.is_volume_full(0):
-            attempts = Attempts()  # the files are pending, and not at fault
+        is_unstored = any(attempts.get(gap.path) == "" for gap in found.gaps)
+        if is_unstored and await self._lack_of_space():  # those files are pending, and not at fault
+            attempts = {path: error for path, error in attempts.items() if error}
             self._is_stopping = True
         failed = self._failures_of(name, found.gaps, attempts)
         ended = [(name, row.path) for row in found.ended_failures[: complete_mirror.BATCH_MAX]]
@@ -138,7 +153,7 @@ class Fill:
             is_outdated = kind == "packages" and self._index.get(path) is not None
             reason = error or (OUTDATED_ENTRY if is_outdated else NOT_STORED)
             since = min(now, gap.failure.since) if gap.failure else now
-            retry_at = now + min(max(now - since, RETRY_MIN), RETRY_MAX)
+            retry_at = retry_time(since, now)
             failed.append(
                 FillFailure(package=name, path=path, reason=reason, since=since, retry_at=retry_at)
             )
@@ -152,19 +167,23 @@ class Fill:
                 self._is_stopping = True
         return failed[: complete_mirror.BATCH_MAX]
 
-    async def record_installer_lists(self, errors: Mapping[str, str], retry_at: datetime) -> None:
-        """Make the lists that failed exceptions, because their installers are unknown."""
+    async def _refresh_installers(self) -> None:
+        """The lists that fail become exceptions, because their installers are unknown."""
+        if (now := self._now()) < self.installers_due:
+            return
+        try:
+            download = partial(self._queue.replace, priority=Priority.NEW_RELEASE)
+            errors = await self._installers.refresh_lists(download)
+        except Postponed:
+            return
         with self._store.view() as view:
             old = {row.path: row.since for row in view.scan(FillFailure, INSTALLERS)}
+        since = {path: old.get(path, now) for path in errors}
+        retries = (retry_time(each, now) for each in since.values())
+        self.installers_due = due = min([now + INSTALLERS_EVERY, *retries])
         failed = [
-            FillFailure(
-                package=INSTALLERS,
-                path=path,
-                reason=reason,
-                since=old.get(path, self._now()),
-                retry_at=retry_at,
-            )
-            for path, reason in errors.items()
+            FillFailure(package=INSTALLERS, path=path, reason=why, since=since[path], retry_at=due)
+            for path, why in errors.items()
         ]
         ended = [(INSTALLERS, path) for path in old.keys() - errors if is_installer_list(path)]
         if failed or ended:

@@ -1,4 +1,4 @@
-"""Downloads the missing files of one package, and reports the ones that failed."""
+"""Queues the missing files of one package, and reports the ones that failed."""
 
 from __future__ import annotations
 
@@ -12,19 +12,18 @@ from typing import TypeAlias
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
+from hexhub.mirror.background.queue import DownloadQueue, Priority
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import Verified
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.time_limits import Preempted
 from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.complete.gaps import INSTALLERS, Gap
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.mirror.toolchains.installs import Installers
-from hexhub.runtime.task_runner import describe
+from hexhub.runtime.task_runner import describe, for_each
 from hexhub.schema import CachedFile, FileAdmission
 
 HELD_COPY_MAX_AGE = timedelta(seconds=5)
@@ -47,7 +46,7 @@ class PackageFill:
         poller: ListPoller,
         verdicts: UpstreamVerdicts,
         installers: Installers,
-        downloader: BudgetedDownloader,
+        queue: DownloadQueue,
     ) -> None:
         self._index = index
         self._cache = cache
@@ -55,19 +54,19 @@ class PackageFill:
         self._poller = poller
         self._verdicts = verdicts
         self._installers = installers
-        self._downloader = downloader
-        self._entry_policy = files.package.as_fill()
-        self._tarball_policy = files.tarball.as_fill()
+        self._queue = queue
 
-    async def run(self, name: str, gaps: Sequence[Gap], attempts: Attempts) -> None:
-        """Attempt these files. Raises Postponed."""
+    async def run(
+        self, name: str, gaps: Sequence[Gap], priority: Priority, attempts: Attempts, width: int
+    ) -> None:
+        """Attempt these files, `width` tarballs at a time. Raises Postponed."""
         if name == INSTALLERS:
             for gap in gaps:
                 await _attempt(attempts, gap.path, partial(self._installer, gap.path))
             return
         path = entry_path(name)
         if any(gap.path == path for gap in gaps):
-            await _attempt(attempts, path, partial(self._entry, name, attempts))
+            await _attempt(attempts, path, partial(self._entry, name, priority, attempts))
         versions = [gap.version for gap in gaps if gap.version and gap.path not in attempts]
         if not versions or (row := self._index.get(path)) is None:
             return
@@ -77,25 +76,25 @@ class PackageFill:
             attempts |= {gap.path: describe(error) for gap in gaps if gap.path not in attempts}
             return
         releases = {each.version: each for each in reversed(package.releases)}
-        for release in filter(None, map(releases.get, versions)):
-            await self._tarball(name, release, row, row.admission, attempts)
+        download = partial(self._tarball, name, row, row.admission, priority, attempts)
+        await for_each(filter(None, map(releases.get, versions)), download, width)
 
-    async def _entry(self, name: str, attempts: Attempts) -> None:
+    async def _entry(self, name: str, priority: Priority, attempts: Attempts) -> None:
         path = entry_path(name)
         if (row := self._index.get(path)) is None:
-            await self._downloader.download(name, path, self._entry_policy)
+            await self._queue.download(name, path, self._files.package, priority)
             return
         if self._poller.held_until(row, await self._poller.agreement(row)):
             with suppress(_Outdated):
                 await self._update_after_tarballs(name, attempts)
                 return
-        async with self._downloader.connection(name, self._entry_policy):
+        async with self._queue.connection(name, self._files.package, priority):
             if (await self._cache.refresh(path, self._files.package)).failed:
                 raise Unavailable("the upstream's current entry is unavailable or was rejected")
 
     async def _update_after_tarballs(self, name: str, attempts: Attempts) -> None:
         """Requests do not join this fetch, so it delays neither the gate nor a tarball request."""
-        path, connection = entry_path(name), AsyncExitStack()
+        path, connection, priority = entry_path(name), AsyncExitStack(), Priority.NEW_RELEASE
 
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified | None:
             await connection.aclose()  # the tarballs need it
@@ -103,7 +102,7 @@ class PackageFill:
             new, admission = await files.on_thread(partial(files.admit_package, fetched, name))
             before = await files.previous_entry(old)
             for release in _added_releases(before.package, new) if before else ():
-                if not await self._tarball(name, release, old, admission, attempts):
+                if not await self._tarball(name, old, admission, priority, attempts, release):
                     raise Unavailable(f"the entry awaits the tarball of {release.version}")
             await self._index.wait_until_all_stored()
             current = self._index.get(path)
@@ -112,19 +111,19 @@ class PackageFill:
                 raise _Outdated
             return await files.package.verify(path, fetched, old)
 
+        policy = priority.mark(replace(self._files.package, verify=verify))
         async with connection:
-            await connection.enter_async_context(
-                self._downloader.connection(name, self._entry_policy)
-            )
-            await self._cache.download_apart(path, replace(self._entry_policy, verify=verify))
+            await connection.enter_async_context(self._queue.connection(name, policy, priority))
+            await self._cache.download_apart(path, policy)
 
     async def _tarball(
         self,
         name: str,
-        release: wire.RegistryRelease,
         entry: CachedFile | None,
         admission: FileAdmission | None,
+        priority: Priority,
         attempts: Attempts,
+        release: wire.RegistryRelease,
     ) -> bool:
         """Return whether the tarball is cached or denied. `entry` is the row at the time of `release`."""
         path = resource_path.tarball_path(name, release.version)
@@ -144,15 +143,15 @@ class PackageFill:
         async def download() -> None:
             if resource_path.parse(path) is None:
                 raise BadUpstreamResponse("the version is invalid")
-            policy = replace(self._tarball_policy, verify=verify)
-            await self._downloader.download(name, path, policy, is_allowed)
+            policy = replace(self._files.tarball, verify=verify)
+            await self._queue.download(name, path, policy, priority, is_allowed)
 
         return not await is_allowed() or await _attempt(attempts, path, download)
 
     async def _installer(self, path: str) -> None:
         if wanted := (await self._installers.selectable(with_newest=True)).get(path):
-            policy = self._installers.policy_of(path.removeprefix(INSTALLERS), wanted).as_fill()
-            await self._downloader.replace(path, policy)
+            policy = self._installers.policy_of(path.removeprefix(INSTALLERS), wanted)
+            await self._queue.replace(path, policy, Priority.NEW_RELEASE)
 
 
 def _added_releases(
@@ -171,8 +170,6 @@ async def _attempt(attempts: Attempts, path: str, download: Callable[[], Awaitab
     try:
         await download()
         attempts[path] = ""
-    except Preempted:
-        raise Postponed from None
     except NotFound as error:
         attempts[path] = f"the upstream returned {403 if isinstance(error, AccessDenied) else 404}"
     except HubError as error:

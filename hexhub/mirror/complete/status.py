@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum, auto
 
+from hexhub.formats.text import byte_counts
 from hexhub.formats.text.remaining_work import describe_remaining
 
 RATE_PERIOD = timedelta(minutes=5)
@@ -44,6 +45,8 @@ class Status:
     excluded: int = 0
     remaining_bytes: int | None = None
     remaining_seconds: int | None = None
+    lacking_bytes: int = 0
+    """By how much `remaining_bytes` exceeds the room on this node's volume or in the quota."""
     is_degraded: bool = False
 
     def as_json(self) -> dict[str, object]:
@@ -66,6 +69,9 @@ class Status:
             left = describe_remaining(self.remaining_bytes, self.remaining_seconds)
             text += f", {left}" if left else ""
             text += f", {self.failed:,} failed" if self.failed else ""
+            if self.lacking_bytes:
+                size = byte_counts.size(self.lacking_bytes)
+                text += f"; enlarge the volume or the quota by about {size}, or the fill will stop"
         return f"{text}; downloads are suspended: {self.reason}" if self.reason else text
 
 

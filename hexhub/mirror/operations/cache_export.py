@@ -48,7 +48,7 @@ async def _revalidate(mirror: Mirror, path: str) -> FileResult:
             get = mirror.installers.get if folder == "installs" else mirror.builds.get
             copy = await wait_for_download(mirror, path, lambda: get(file))
         else:
-            policy = await mirror.cache_policy(path)
+            policy = await mirror.policies.of(path)
             since = mirror.now() if policy.fresh is not None else None
             copy = await mirror.cache.look_up(path, policy, since)  # not a use, for the quota
     except HubError as error:

@@ -7,7 +7,6 @@ therefore downloads each file once, and no other member decodes it before a clie
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum, auto
 from functools import partial
@@ -18,7 +17,7 @@ import msgspec
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
-from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
+from hexhub.mirror.background.queue import DownloadQueue, Postponed, Priority, RetryLater
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
@@ -63,7 +62,7 @@ class Result(msgspec.Struct, kw_only=True):
     tarball_checksum: bytes | None = None
     dependencies: tuple[Step, ...] = ()
     until: datetime | None = None
-    """When the rules may select another release, although the entry is unchanged."""
+    """When to retry a failure, or when the rules may select another release of the same entry."""
 
 
 class Steps:
@@ -74,7 +73,7 @@ class Steps:
         files: VerifiedFiles,
         names: PrivateNames,
         verdicts: UpstreamVerdicts,
-        downloader: BudgetedDownloader,
+        queue: DownloadQueue,
         coordinator: Coordinator,
     ) -> None:
         self._index = index
@@ -82,10 +81,8 @@ class Steps:
         self._files = files
         self._names = names
         self._verdicts = verdicts
-        self._downloader = downloader
+        self._queue = queue
         self._coordinator = coordinator
-        self._entry_policy = replace(files.package, is_read_ahead=True)
-        self._tarball_policy = replace(files.tarball, is_read_ahead=True)
         self._tarballs = asyncio.Semaphore(TARBALLS_MAX)
         self._delegated = asyncio.Semaphore(DELEGATED_MAX)
 
@@ -102,15 +99,18 @@ class Steps:
     async def run(self, step: Step) -> Result:
         """Perform a step on this node or the responsible member."""
         path, coordinator = entry_path(step.package), self._coordinator
-        if self.is_cached(path) and not step.with_tarball:
-            return await self._run_here(step)
-        if (member := coordinator.peer_for(path)) is None:
-            return await self._run_here(step)
-        async with self._delegated:
-            reply = await coordinator.delegate_read_ahead(member, msgspec.msgpack.encode(step))
-        if not reply:
-            return Result(outcome=Outcome.POSTPONED)
-        return msgspec.msgpack.decode(reply, type=Result)
+        is_local = self.is_cached(path) and not step.with_tarball
+        if is_local or (member := coordinator.peer_for(path)) is None:
+            result = await self._run_here(step)
+        else:
+            async with self._delegated:
+                reply = await coordinator.delegate_read_ahead(member, msgspec.msgpack.encode(step))
+            if not reply:
+                return Result(outcome=Outcome.POSTPONED)
+            result = msgspec.msgpack.decode(reply, type=Result)
+        if result.outcome is Outcome.FAILED and result.until is None:  # not by a download
+            result.until = self._queue.backoff.record_failure(step)
+        return result
 
     async def run_for_peer(self, request: bytes) -> bytes:
         """Perform an encoded step, and return the encoded result."""
@@ -118,36 +118,31 @@ class Steps:
         return msgspec.msgpack.encode(await self._run_here(step))
 
     async def _run_here(self, step: Step) -> Result:
-        name, result = step.package, Result()
+        name, result, queue, files = step.package, Result(), self._queue, self._files
         try:
             await self._names.require_requestable(name)
-            result.is_new = await self._downloader.download(
-                name, entry_path(name), self._entry_policy
+            result.is_new = await queue.download(
+                name, entry_path(name), files.package, Priority.WALK
             )
             if step.with_tarball:
                 async with self._tarballs:  # first, because the rules can change during the wait
                     await self._select(step, result)
                     if (path := result.tarball) is not None:
                         holds = partial(self._selects, step, path)
-                        policy = self._tarball_policy
-                        is_new = await self._downloader.download(name, path, policy, holds)
+                        is_new = await queue.download(
+                            name, path, files.tarball, Priority.WALK, holds, result.tarball_checksum
+                        )
                         if is_new and self._verdicts.rules.asks_for_licenses:
                             result.until = self._cache.now()  # its own license may block it
-                await self._require_stored(result.tarball)
             else:
                 await self._select(step, result)
         except Postponed:
             result.outcome = Outcome.POSTPONED
+        except RetryLater as error:
+            result.outcome, result.until = Outcome.FAILED, error.until
         except HubError:
-            result.outcome = Outcome.FAILED
+            result.outcome, result.until = Outcome.FAILED, None
         return result
-
-    async def _require_stored(self, path: str | None) -> None:
-        """Storage can refuse a file after its download, which must delay the next attempt."""
-        if path is not None:
-            await self._index.wait_until_stored(path)
-            if not self.is_cached(path):
-                raise NotFound
 
     async def _select(self, step: Step, result: Result) -> None:
         if (row := self._index.get(entry_path(step.package))) is None:

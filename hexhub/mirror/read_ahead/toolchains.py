@@ -6,16 +6,12 @@ A list is not held back: its signature is a separate file, and a client may need
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
 
 from cachetools import LRUCache
 
 from hexhub.errors import HubError
-from hexhub.mirror.background.allowance import Allowance
-from hexhub.mirror.background.downloader import BudgetedDownloader, Postponed
+from hexhub.mirror.background.queue import DownloadQueue, Postponed, Priority, RetryLater
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import CachePolicy
@@ -24,16 +20,7 @@ from hexhub.mirror.toolchains.installs import Installers
 from hexhub.runtime.task_runner import Task
 
 RUN_EVERY_S = 60.0
-RETRY_MIN = timedelta(seconds=50)
-RETRY_MAX = timedelta(hours=6)
-ATTEMPTS_MAX = 1000
-
-
-@dataclass(frozen=True, slots=True)
-class _Attempt:
-    content: object
-    first_at: datetime
-    next_at: datetime | None
+BUILDS_MAX = 1000
 
 
 class ToolchainReadAhead:
@@ -42,20 +29,17 @@ class ToolchainReadAhead:
         index: CacheIndex,
         installers: Installers,
         builds: Builds,
-        allowance: Allowance,
-        downloader: BudgetedDownloader,
+        queue: DownloadQueue,
         coordinator: Coordinator,
-        now: Callable[[], datetime],
     ) -> None:
         self._index = index
         self._installers = installers
         self._builds = builds
-        self._allowance = allowance
-        self._downloader = downloader
+        self._queue = queue
         self._coordinator = coordinator
-        self._now = now
         self._changed = asyncio.Event()
-        self._attempts = LRUCache[str, _Attempt](ATTEMPTS_MAX)
+        self._downloaded = LRUCache[str, object](BUILDS_MAX)
+        """A build that exceeds the quota's room is evicted, and must not be downloaded in a loop."""
         index.watchers.append(self._note_change)
 
     def _note_change(self, path: str | None) -> None:
@@ -72,7 +56,7 @@ class ToolchainReadAhead:
 
     async def run(self) -> None:
         """Download the selected builds that are missing or were rebuilt."""
-        if not (self._coordinator.is_refresher() and self._allowance.is_available):
+        if not (self._coordinator.is_refresher() and self._queue.can_read_ahead):
             return
         # A failing storage has its own finding, and the next run repeats the rest.
         with suppress(Postponed, HubError):
@@ -85,14 +69,8 @@ class ToolchainReadAhead:
                         await self._download(path, frozenset(sums), policy)
 
     async def _download(self, path: str, content: object, policy: CachePolicy) -> None:
-        now, last = self._now(), self._attempts.get(path)
-        if last is None or last.content != content:
-            last = _Attempt(content, now, now)
-        if last.next_at is None or now < last.next_at:
-            return
-        next_at: datetime | None = now + min(max(now - last.first_at, RETRY_MIN), RETRY_MAX)
-        with suppress(HubError):
-            await self._downloader.replace(path, replace(policy, is_read_ahead=True))
-            # A build that exceeds the quota's room is evicted, and must not be downloaded in a loop.
-            next_at = None if path.startswith("builds/") and self._index.get(path) else next_at
-        self._attempts[path] = replace(last, next_at=next_at)
+        if self._downloaded.get(path) != content:
+            with suppress(RetryLater):
+                await self._queue.replace(path, policy, Priority.TOOLCHAIN, content)
+                if path.startswith("builds/"):
+                    self._downloaded[path] = content

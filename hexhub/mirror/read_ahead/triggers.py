@@ -7,7 +7,8 @@ The records of finished walks only save work.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping, Set
+import sys
+from collections.abc import Iterable, Set
 from contextvars import Context
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -19,24 +20,21 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository.resolution import ANY
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
-from hexhub.mirror.background.allowance import Allowance
 from hexhub.mirror.background.expiry import Expiry
+from hexhub.mirror.background.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.totals import ENTRIES, TARBALLS, group_of
 from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.eviction import Eviction
-from hexhub.mirror.read_ahead.steps import Outcome, Result, Step, Steps
+from hexhub.mirror.read_ahead.steps import Result, Step, Steps
+from hexhub.mirror.read_ahead.suspension import Suspension
 from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
 from hexhub.mirror.read_ahead.walk import Walk
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
 from hexhub.runtime.task_runner import Task, for_each
 
 REPEAT_AFTER = timedelta(days=1)
-RETRY_MIN = timedelta(seconds=25)
-POSTPONED_MAX = timedelta(minutes=5)
-FAILED_MAX = timedelta(hours=6)
-"""The longest delays before an incomplete walk is repeated."""
 CONCURRENCY = 4
 CLIENT_WALKS_MAX = 200
 
@@ -45,13 +43,14 @@ CLIENT_WALKS_MAX = 200
 class _Finished:
     """A walk's selection holds `until` then, unless the rules, its entries or `versions` change."""
 
-    selected: Mapping[str, bytes | None]
+    selected: tuple[str, ...]
+    """Interned paths, because most packages have dependencies in common."""
     versions: list[str]
     """The package's releases in use."""
     rules: int
     until: datetime
-    retry_delay: timedelta | None
-    """None if the walk was complete."""
+    is_postponed: bool
+    """Such a walk is repeated as soon as the queue can take its files."""
 
 
 class ReadAhead:
@@ -61,7 +60,8 @@ class ReadAhead:
         usage: Usage,
         poller: ListPoller,
         rules: ActiveRules,
-        allowance: Allowance,
+        queue: DownloadQueue,
+        suspension: Suspension,
         steps: Steps,
         toolchains: ToolchainReadAhead,
         coordinator: Coordinator,
@@ -73,7 +73,8 @@ class ReadAhead:
         self._poller = poller
         self._now = rules.now
         self._rules = rules
-        self.allowance = allowance
+        self._queue = queue
+        self.suspension = suspension
         self.steps = steps
         self.toolchains = toolchains
         self._expiry = expiry
@@ -81,6 +82,8 @@ class ReadAhead:
         self._coordinator = coordinator
         self.client_walks: dict[str, asyncio.Task[None]] = {}
         self._finished: dict[str, _Finished] = {}
+        self._checksums: dict[str, bytes | None] = {}
+        """The entries from which the walks selected; None if one was missing, or changed between them."""
         self._changed: set[str] = set()
         self._running = asyncio.Lock()
         self._was_exceeded = False
@@ -89,14 +92,14 @@ class ReadAhead:
 
     def _note_change(self, path: str | None) -> None:
         if path is None:
-            self._finished = {}
+            self._finished, self._checksums = {}, {}
         elif self._poller.is_followed and path.startswith((ENTRIES, TARBALLS)):
             self._changed.add(group_of(path)[1])
 
     def follow(self, name: str, *, with_tarballs: bool) -> None:
         """Start a walk from an entry that a client has requested for the first time."""
         walks = self.client_walks
-        if name not in walks and len(walks) < CLIENT_WALKS_MAX and self.allowance.is_available:
+        if name not in walks and len(walks) < CLIENT_WALKS_MAX and self._queue.can_read_ahead:
             walk = Walk(self.steps, {}, with_tarballs=with_tarballs, only_new=True)
             # The walk outlasts the request, and must not share its trace or log fields.
             walks[name] = asyncio.create_task(walk.run(name, [ANY]), context=Context())
@@ -115,7 +118,7 @@ class ReadAhead:
         """Evict the excess. The member whose walks show the unneeded files gets the first turn."""
         is_exceeded = (await self._eviction.measure()).is_exceeded
         was_exceeded, self._was_exceeded = self._was_exceeded, is_exceeded
-        if is_exceeded and self.allowance.is_enabled:
+        if is_exceeded and self._queue.has_read_ahead:
             if self._coordinator.is_refresher():
                 await self.run()
             elif not was_exceeded:
@@ -124,18 +127,19 @@ class ReadAhead:
 
     async def _run(self) -> None:
         await self._eviction.measure()
-        await self.allowance.track_suspension()
+        await self._queue.space.measure()
+        self.suspension.track()
         is_refresher = self._coordinator.is_refresher()
         if is_refresher:
             self._expiry.delete_removed()
         is_active = is_refresher and not self._index.is_offline()
-        names = await self._usage.packages() if is_active and self.allowance.is_enabled else set()
+        names = await self._usage.packages() if is_active and self._queue.has_read_ahead else set()
         self._poller.is_followed = bool(names)
         self._finished = {name: walk for name, walk in self._finished.items() if name in names}
         if not is_active:
             return
         is_expiry_due = await self._expiry.is_due()
-        needs_room = self.allowance.needs_room
+        needs_room = self._queue.has_read_ahead and self._eviction.needs_headroom
         follow = partial(self._walk, {}, must_select=is_expiry_due or needs_room)
         await for_each(await self._due(names), follow, CONCURRENCY)
         if (is_expiry_due or needs_room) and self._finished.keys() == names:
@@ -144,10 +148,9 @@ class ReadAhead:
                 await self._eviction.make_headroom(selected)
             if is_expiry_due:
                 await self._expiry.run(selected)
-            if needs_room and self.allowance.fits_quota:
-                # The walks that waited for room continue now, instead of after their retry delay.
-                waiting = [name for name, each in self._finished.items() if each.retry_delay]
-                await for_each(waiting, partial(self._walk, {}, must_select=False), CONCURRENCY)
+            if needs_room:  # the walks that waited for room continue now
+                follow = partial(self._walk, {}, must_select=False)
+                await for_each(await self._due(names), follow, CONCURRENCY)
 
     async def _selected(self) -> set[str]:
         selected = set(await self.toolchains.selected())
@@ -158,49 +161,43 @@ class ReadAhead:
     async def _due(self, names: Set[str]) -> list[str]:
         """Return the packages to walk. The changed ones precede retries and first walks."""
         changed, self._changed, now = self._changed, set(), self._now()
-        entries = set(map(entry_path, changed))
-
-        def is_outdated(name: str, walk: _Finished) -> bool:
-            if name in changed and walk.versions != self._usage.versions(name):
-                return True
-            # An evicted file does not count, or a quota would make the hub download it in a loop.
-            rows = filter(None, map(self._index.get, walk.selected.keys() & entries))
-            return any(row.checksum != walk.selected[row.path] for row in rows)
+        # An evicted file does not count, or a quota would make the hub download it in a loop.
+        rows = map(self._index.get, self._checksums.keys() & map(entry_path, changed))
+        entries = {row.path for row in rows if row and row.checksum != self._checksums[row.path]}
+        for path in entries:
+            del self._checksums[path]
+        has_room = not self._queue.space.lack(is_fill=False, counts_for_quota=True)
 
         def is_due(name: str, walk: _Finished) -> bool:
-            if changed and is_outdated(name, walk):
+            is_used_differently = name in changed and walk.versions != self._usage.versions(name)
+            if is_used_differently or (entries and not entries.isdisjoint(walk.selected)):
                 self._finished[name] = walk = replace(walk, until=now)
-            return walk.until <= now or walk.rules != self._rules.changes
+            is_outdated = walk.until <= now or walk.rules != self._rules.changes
+            return is_outdated or (walk.is_postponed and has_room)
 
         walks = list(self._finished.items())
         due = await time_slices.gather(starmap(is_due, walks))
-        backlog = {name: walk.retry_delay is not None for name, walk in compress(walks, due)}
+        backlog = {name: walk.is_postponed for name, walk in compress(walks, due)}
         backlog |= {name: name not in changed for name in sorted(names - self._finished.keys())}
         return sorted(backlog, key=backlog.__getitem__)
 
     async def _walk(self, results: dict[Step, Result], name: str, *, must_select: bool) -> None:
         """With `must_select`, walk through the cached files even if no download is possible."""
-        if not (must_select or self.allowance.is_available):
+        if not (must_select or self._queue.can_read_ahead):
             return
-        last, rules, versions = (
-            self._finished.get(name),
-            self._rules.changes,
-            self._usage.versions(name),
-        )
-        walk, delay = Walk(self.steps, results, with_tarballs=True), None
+        rules, versions = self._rules.changes, self._usage.versions(name)
+        walk = Walk(self.steps, results, with_tarballs=True)
         if self._index.get(entry_path(name)) is not None:
             await walk.run(name, _requirements(versions))
+        await self._expiry.retain(walk.selected)
         # The quota must not evict the tarballs that identify the series.
-        selected = (
-            dict.fromkeys([entry_path(name), *(tarball_path(name, each) for each in versions)])
-            | walk.selected
-        )
-        if walk.outcomes - {Outcome.DONE}:
-            longest = POSTPONED_MAX if Outcome.POSTPONED in walk.outcomes else FAILED_MAX
-            before = last.retry_delay if last and last.selected == selected else None
-            delay = min(2 * before, longest) if before else RETRY_MIN
-        until = min([*walk.deadlines, self._now() + (delay or REPEAT_AFTER)])
-        self._finished[name] = _Finished(selected, versions, rules, until, delay)
+        selected = dict.fromkeys([entry_path(name), *(tarball_path(name, v) for v in versions)])
+        for path, checksum in (selected := selected | walk.selected).items():
+            if path.startswith(ENTRIES) and self._checksums.setdefault(path, checksum) != checksum:
+                self._checksums[path] = None
+        until = min([*walk.deadlines, self._now() + REPEAT_AFTER])
+        paths = tuple(map(sys.intern, selected))
+        self._finished[name] = _Finished(paths, versions, rules, until, walk.is_postponed)
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""

@@ -39,7 +39,7 @@ class Walk:
         self._unsatisfiable: set[Step] = set()
         self.selected: dict[str, bytes | None] = {}
         """The paths of all selected files, with the checksums of the entries."""
-        self.outcomes: set[Outcome] = set()
+        self.is_postponed = False
         self.deadlines: set[datetime] = set()
 
     async def run(self, package: str, requirements: Iterable[str]) -> None:
@@ -84,7 +84,7 @@ class Walk:
     async def _run(self, step: Step) -> Result:
         if (result := self._results.get(step)) is None:
             result = self._results[step] = await self._steps.run(step)
-        self.outcomes.add(result.outcome)
+        self.is_postponed |= result.outcome is Outcome.POSTPONED
         if result.until is not None:
             self.deadlines.add(result.until)
         return result

@@ -56,12 +56,6 @@ AGREEMENTS_MAX = 30_000
 PACKAGES = "packages/"
 
 
-def is_recently_used(index: CacheIndex, path: str, now: datetime) -> bool:
-    """Whether a client requested a file from any node in the last week."""
-    used_at = index.recorded_use(path)
-    return used_at is not None and now - used_at < IDLE_AFTER
-
-
 class ListPoller:
     def __init__(
         self,
@@ -70,6 +64,7 @@ class ListPoller:
         cache: FileCache,
         files: VerifiedFiles,
         mode: CompleteMode,
+        on_confirmed: Callable[[datetime], None],
     ) -> None:
         self._mode = mode
         self._index = index
@@ -88,15 +83,17 @@ class ListPoller:
         self.is_failing = False
         self._is_idle = False
         self._first_use = asyncio.Event()
-        self.used_packages: set[str] = set()
-        """Paths of the packages that clients requested. `PackageRefresher` removes them."""
+        self.requests: dict[str, datetime] = {}
+        """When clients requested each entry, by path. `RefreshSchedule` takes them."""
+        self.failed_while_working: tuple[datetime, str] | None = None
+        """The upstream's last valid response before a failed poll, and that poll's error."""
         self.finished = asyncio.Event()
         """Set after each run of the task."""
         self.is_followed = False
         """Whether read-ahead follows any package, and so needs the lists without a client."""
         self.on_finished: Callable[[], None] = lambda: None
         """For a second task, because a task clears the event that wakes it."""
-        self.on_confirmed: Callable[[datetime], None] = lambda as_of: None
+        self._on_confirmed = on_confirmed
         """Called after each poll, once the responses of changed packages are invalidated."""
 
     def task(self) -> Task:
@@ -209,7 +206,10 @@ class ListPoller:
                     upstream=self._upstream.name,
                     reason=describe(error),
                 )
-            self.is_failing = True
+            self.is_failing, names = True, self._index.get("names")
+            names_at = self._cache.freshness.checked_at(names) if names else None
+            if worked_at := max(filter(None, (self._upstream.valid_at, names_at)), default=None):
+                self.failed_while_working = (worked_at, describe(error))
         finally:
             self.finished.set()
             self.on_finished()
@@ -219,7 +219,7 @@ class ListPoller:
         for path in served:
             self._index.record_use(path, now)
             if path.startswith(PACKAGES):
-                self.used_packages.add(path)
+                self.requests[path] = now
         if served:
             self._used_at = now
 
@@ -252,11 +252,11 @@ class ListPoller:
         for path in [path for path, checked_at in confirmed.items() if checked_at <= oldest]:
             del self._confirmed[path]
             self._index.invalidate(path)
-        self.on_confirmed(self._polled.as_of)
+        self._on_confirmed(self._polled.as_of)
         if self._used_at is not None:
             self._index.record_use(USE_MARKER, self._used_at)
         if self.is_failing:
             structlog.get_logger().info(
                 "upstream lists are available again", upstream=self._upstream.name
             )
-        self.is_failing = False
+        self.is_failing, self.failed_while_working = False, None

@@ -35,6 +35,13 @@ class Agreement:
     """Whether new releases are the only difference."""
     rest_settled_at: datetime | None = None
     """In that case, `settled_at` of the releases that the copy has."""
+    changed_at: datetime | None = None
+    """The package's date in `names`."""
+
+    @property
+    def has_advisories(self) -> bool:
+        """Whether the entry matches the lists, which would not show a further advisory."""
+        return not self.differs and self.settled_at is None
 
     def is_young(self, now: datetime) -> bool:
         """Whether a release is known to be so recent that it may still be replaced."""
@@ -122,7 +129,7 @@ def _settle(
     is_hexpm: bool,
 ) -> Agreement:
     if summary is None:
-        return Agreement()
+        return Agreement(changed_at=updated_at)
     dates = [each for each in (summary.first_at, summary.last_at) if each]
     if summary.has_undated:  # published no later than its package's last update or download
         dates.append(updated_at or fetched_at)
@@ -131,7 +138,7 @@ def _settle(
     if updated_at is not None:
         times.append(_after(updated_at, CDN_LAG))
     is_dated = updated_at is not None or not summary.has_undated
-    return Agreement(settled_at=max(times, default=None), is_dated=is_dated)
+    return Agreement(settled_at=max(times, default=None), is_dated=is_dated, changed_at=updated_at)
 
 
 def _after(time: datetime, delay: timedelta) -> datetime:

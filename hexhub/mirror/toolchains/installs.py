@@ -10,6 +10,7 @@ import base64
 import binascii
 import hashlib
 import re
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
 
@@ -163,14 +164,22 @@ class Installers:
             return []
         return _select(_list_of(build), await self._listed(build), build)
 
-    async def refresh_lists(self) -> dict[str, str]:
+    async def refresh_lists(
+        self, download: Callable[[str, CachePolicy], Awaitable[None]]
+    ) -> dict[str, str]:
         """Cache the current lists and their signatures. Return the errors by the list's path."""
+
+        async def refresh(path: str, policy: CachePolicy, since: datetime) -> datetime:
+            if not (row := self._index.get(path)) or self._cache.freshness.checked_at(row) < since:
+                await download(path, policy)
+            return row.fetched_at if (row := self._index.get(path)) else since
+
         errors = {}
         for name in (*OLD_LISTS, *NEW_LISTS):  # a firewall may block only the host of the new ones
             path, (rows, signature) = f"installs/{name}", _list_policies(name)
             try:
-                listed = await self._refresh(path, rows, self._cache.now() - HOUR / 2)
-                await self._refresh(f"{path}.signed", signature, listed.fetched_at)
+                listed_at = await refresh(path, rows, self._cache.now() - HOUR / 2)
+                await refresh(f"{path}.signed", signature, listed_at)
             except AccessDenied:
                 errors[path] = "the upstream returned 403"
             except NotFound:
@@ -178,11 +187,6 @@ class Installers:
             except HubError as error:
                 errors[path] = str(error)
         return errors
-
-    async def _refresh(self, path: str, policy: CachePolicy, since: datetime) -> CachedFile:
-        if (row := self._index.get(path)) and self._cache.freshness.checked_at(row) >= since:
-            return row
-        return await self._cache.download_apart(path, policy.as_fill())
 
     def outdated_signatures(self) -> dict[str, tuple[datetime, CachePolicy]]:
         """Return the cached signatures that are older than their list, and the list's time."""

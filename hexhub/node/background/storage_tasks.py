@@ -84,7 +84,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
 def _may_discard_fill(hub: Hub) -> bool:
     """Whether this node deletes the rows of lost files now, for the mirror to download them again."""
     mirror, migration = hub.mirror, hub.files.migration
-    if mirror is None or not mirror.poller.is_current or hub.node.replica:
+    if mirror is None or not mirror.statistics().are_lists_current or hub.node.replica:
         return False
     if migration is not None and (migration.sharing.migration or migration.sharing.problem()):
         return False  # the objects may be in another storage

@@ -21,6 +21,7 @@ from hexhub.derived.invalidation import TopicCounters
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import upstream_work
+from hexhub.mirror.assembly import build_mirror
 from hexhub.mirror.cache.coordinator import Coordinator, SingleNode
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.client.settings import UpstreamSettings
@@ -35,7 +36,7 @@ from hexhub.mirror.signatures.trust import (
 )
 from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.upstream_trust import UpstreamTrust
-from hexhub.schema import CachedFile
+from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import Spool
@@ -61,43 +62,34 @@ class MirrorServices:
 
     def open_mirror(self, settings: UpstreamSettings, trust: Trust) -> Mirror:
         """Create a mirror without sending a request, with fetch deduplication in a cluster."""
-        node = self.node
-        mirror = Mirror(
-            self.open_upstream(settings),
-            node.store,
-            self.storage,
-            self.small_blobs,
+        node, name = self.node, settings.name
+        coordinator: Coordinator = SingleNode()
+        if node.clustered:
+            coordinator = FetchCoordinator(
+                node.streams, node.settings.name, node.members, self.clock, name, self.health
+            )
+        upstream = Upstream(
+            settings,
+            self.spool,
+            self.clock,
+            watch=partial(self.health.watch, upstream_work(name)),
+            on_rate_limit=coordinator.report_rate_limit,
+            on_slow_progress=coordinator.report_busy_link,
+        )
+        renew_responses = partial(self.topics.counters.set_time, UPSTREAM_LISTS)
+        return build_mirror(
+            upstream,
             trust,
-            self.clock,
-            active_rules=self.active_rules,
+            coordinator,
+            store=node.store,
+            storage=self.storage,
+            small=self.small_blobs,
+            rules=self.active_rules,
+            clock=self.clock,
             folder=self.folder,
-            open_coordinator=self._open_coordinator,
+            on_change=self.topics.file_changed,
+            on_confirmed=renew_responses if name == PUBLIC else lambda as_of: None,
         )
-        mirror.index.on_change = self.topics.file_changed
-        mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
-        return mirror
-
-    def _open_coordinator(self, mirror: Mirror) -> Coordinator:
-        """Only the mirror's upstream exists yet. Its other parts are used when a peer calls."""
-        node, upstream = self.node, mirror.upstream
-        if not node.clustered:
-            return SingleNode()
-        coordinator = FetchCoordinator(
-            node.streams,
-            node.settings.name,
-            node.members,
-            mirror.fetch_for_peer,
-            self.clock,
-            upstream.name,
-            self.health,
-            lambda path: mirror.cache.running.progress_of(path),
-        )
-        upstream.limits.on_slow_progress = coordinator.report_busy_link
-        upstream.on_rate_limit = coordinator.report_rate_limit
-        coordinator.on_link_busy = upstream.limits.record_members_archive
-        coordinator.on_read_ahead = lambda step: mirror.read_ahead.steps.run_for_peer(step)
-        coordinator.on_rate_limit = upstream.pause_read_ahead
-        return coordinator
 
 
 def open_mirrors(
@@ -115,7 +107,6 @@ def open_mirrors(
         _warn_about_settings(config)
         public = services.open_mirror(settings, trust.of_public())
         stack.push_async_callback(public.close)
-        public.poller.on_confirmed = partial(services.topics.counters.set_time, UPSTREAM_LISTS)
         override.attach(public)
     named = NamedUpstreams(store, sealing_key, override, services, public, trust)
     stack.push_async_callback(named.close)

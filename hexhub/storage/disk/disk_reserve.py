@@ -7,6 +7,7 @@ every volume, caching stops first, so that publishing continues.
 from __future__ import annotations
 
 import asyncio
+import math
 import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import (
@@ -18,6 +19,7 @@ from contextlib import (
 from contextvars import ContextVar
 from enum import IntEnum
 from pathlib import Path
+from typing import NamedTuple
 
 from cluster.files import free_bytes
 from hexhub.clock import SYSTEM_CLOCK, Clock
@@ -29,8 +31,20 @@ HEADROOM = 16 << 20
 """Copies that can wait stop this far above the reserve, so that the node still accepts writes."""
 PUBLISHING_ROOM_MAX = 256 << 20
 """The space that caches leave for publishing. On a small volume, it is a quarter."""
+FILL_HEADROOM_MAX = 5 << 30
+"""The space that a complete mirror leaves for the packages in use. On a small volume, it is a tenth."""
 MEASUREMENT_S = 0.5
 """How long a measurement of the free space is used."""
+
+
+class CacheRoom(NamedTuple):
+    """The bytes until caching pauses, and how many of them a complete mirror's fill must leave."""
+
+    free: float
+    headroom: int
+
+
+UNLIMITED = CacheRoom(math.inf, 0)
 
 
 class Purpose(IntEnum):
@@ -133,6 +147,14 @@ class DiskReserve:
         except StorageFull:
             return True
 
+    async def cache_room(self) -> CacheRoom:
+        """Measure the space for mirror files. Raises OSError."""
+        is_paused = await self.is_caching_paused()
+        if not (is_paused or self._total):
+            return UNLIMITED
+        free = 0 if is_paused else self._free - self._writing - self._needed(0, Purpose.CACHE)
+        return CacheRoom(free, min(FILL_HEADROOM_MAX, self._total // 10))
+
     @asynccontextmanager
     async def _set_aside(self, size: int, purpose: Purpose, written: int) -> AsyncIterator[None]:
         if self._folder is not None:
@@ -153,6 +175,9 @@ class DiskReserve:
     def _admits(self, size: int, purpose: Purpose, written: int) -> bool:
         if not self._total:  # some FUSE mounts report no size
             return True
+        return self._free - self._writing + written >= self._needed(size, purpose)
+
+    def _needed(self, size: int, purpose: Purpose) -> int:
         for_copies = self._size + HEADROOM if self._size else 0
         room = min(PUBLISHING_ROOM_MAX, max(0, self._total - for_copies) // 4)
         needed = {
@@ -162,7 +187,7 @@ class DiskReserve:
             # The last file may cross the limit, so the free space alone shows that it was reached.
             Purpose.CACHE: for_copies + room + max(0, size - room // 4),
         }
-        return self._free - self._writing + written >= needed[purpose]
+        return needed[purpose]
 
     def _describe(self, purpose: Purpose) -> str:
         if purpose > Purpose.COPY:

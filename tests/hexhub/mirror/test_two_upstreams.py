@@ -14,7 +14,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules.known_package import State
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, PeerHandlers
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import CachedFile, CachedFileUse
@@ -193,7 +193,7 @@ async def test_tasks_and_peer_services_have_distinct_names(both):
     services = []
     streams = SimpleNamespace(serve=lambda name, handler: services.append(name))
     for mirror in (both.public, both.vendor):
-        FetchCoordinator(
-            streams, "a", list, mirror.fetch_for_peer, ManualClock(), mirror.upstream.name
+        FetchCoordinator(streams, "a", list, ManualClock(), mirror.upstream.name).serve(
+            PeerHandlers(mirror.fetch_for_peer)
         )
     assert services == ["mirror", "mirror/acme"]

@@ -21,7 +21,7 @@ routes = Routes(operator_pipeline)
 @Spec(scope=Scope.NODE_STATE, returns=COMPLETE_STATUS)
 async def show_status(hub: Hub) -> object:
     """Return the state of the complete mirror."""
-    return (hub.mirror.complete.status() if hub.mirror else Status(state=State.OFF)).as_json()
+    return (hub.mirror.statistics().complete if hub.mirror else Status(state=State.OFF)).as_json()
 
 
 @routes.post("/mirror/complete", allow=WRITE)
@@ -36,7 +36,7 @@ async def set_enabled(call: Call, *, enabled: bool) -> object:
         enabled=enabled,
         configured=bool(call.hub.registry.settings_override.configured.complete),
     )
-    return mirror.complete.status().as_json()
+    return mirror.statistics().complete.as_json()
 
 
 @routes.get("/mirror/complete/exceptions", allow=READ)

@@ -46,7 +46,8 @@ CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: s
 
 COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: bool,
     is_degraded: bool, complete_at: time|null, files: int, stored: int, pending: int, failed: int,
-    excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null}"""
+    excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null,
+    lacking_bytes: int}"""
 
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
@@ -296,7 +297,7 @@ async def list_rejected(hub: Hub) -> object:
 @Spec(scope=Scope.NODE_STATE, returns="{since: time|null, reason: str|null}")
 async def show_suspension(hub: Hub) -> object:
     """Report whether read-ahead has been suspended on this node for a day or more."""
-    found = hub.mirror and hub.mirror.read_ahead.allowance.lasting_suspension
+    found = hub.mirror and hub.mirror.statistics().lasting_suspension
     since, reason = found or (None, None)
     return {"since": since, "reason": reason}
 
@@ -328,20 +329,20 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         for folder, each in sorted(totals.by_folder.items())
         if each.requested_files
     }
-    circuit = mirror.upstream.circuit
+    circuit, current = mirror.upstream.circuit, mirror.statistics()
     with mirror.store.view() as view:
         transfer = mirror_transfers.state(view) if mirror.is_public else None
     return {
         "kept": kept,
         "quota": mirror.quota.limit,
         "read_ahead": {
-            "enabled": mirror.read_ahead.allowance.is_enabled,
-            "suspended": await mirror.read_ahead.allowance.describe_suspension(),
+            "enabled": current.has_read_ahead,
+            "suspended": current.suspension,
             **totals.overall.read_ahead,
         },
         "removed_upstream": totals.overall.removed,
-        "answers": {"hit": 0, "miss": 0, **mirror.cache.answers},
-        "complete": mirror.complete.status().as_json(),
+        "answers": {"hit": 0, "miss": 0, **current.answers},
+        "complete": current.complete.as_json(),
         "last_transfer": transfer and transfer.describe(mirror.now()),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
@@ -352,6 +353,6 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
             "circuit": circuit.state,
             "last_error": circuit.last_error or mirror.releases.last_error,
             "requests": dict(mirror.upstream.results),
-            "under_way": mirror.cache.under_way,
+            "under_way": current.under_way,
         },
     }

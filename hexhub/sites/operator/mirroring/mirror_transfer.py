@@ -127,7 +127,7 @@ async def import_file(
         why = "its name is hosted or reserved on this hub"
         return asdict(FileResult(path, "skipped", why))
     try:
-        size_max = (await mirror.cache_policy(path)).size_max
+        size_max = (await mirror.policies.of(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
             fetched = Fetched.large(spooled, etag, ResponseInfo(over_tls=trust_tls))

@@ -116,7 +116,7 @@ async def list_cached(call: Call) -> StreamResponse:
         packages=len(by_name),
         registry=registry,
         read_ahead=(await mirror.totals.read()).overall.read_ahead,
-        suspension=await mirror.read_ahead.allowance.describe_suspension(),
+        suspension=mirror.statistics().suspension,
         removed=sum(each.removed for each in by_name.values()),
     )
 

@@ -143,7 +143,7 @@ def _mirror(hub: Hub) -> dict[str, Value]:
     state = upstream.state(hub)
     if state is None or hub.mirror is None:
         return {}
-    answers = hub.mirror.cache.answers
+    answers = hub.mirror.statistics().answers
     mirror_requests = answers.total() - answers["refused"]  # those are responses of the upstream
     hits = mirror_requests - answers.get("miss", 0)
     last = state["last_answer"]

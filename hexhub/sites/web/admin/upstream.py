@@ -91,7 +91,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
     if hub.mirror is None:
         return None
     upstream = hub.mirror.upstream
-    circuit = upstream.circuit
+    circuit, statistics = upstream.circuit, hub.mirror.statistics()
     if hub.registry.settings_override.offline:
         words, mark = "offline mode", "warn"
     elif upstream.settings.key_unknown:
@@ -129,8 +129,8 @@ def state(hub: Hub) -> dict[str, Any] | None:
             for name, label in RESULTS.items()
             if upstream.results.get(name)
         },
-        "under_way": hub.mirror.cache.under_way,
-        "complete": hub.mirror.complete.status(),
+        "under_way": statistics.under_way,
+        "complete": statistics.complete,
     }
 
 

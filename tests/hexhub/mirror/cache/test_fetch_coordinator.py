@@ -20,6 +20,7 @@ from hexhub.mirror.cache.fetch_coordinator import (
     ACTIVE_S,
     FetchCoordinator,
     FetchRequest,
+    PeerHandlers,
     ValidatedFile,
 )
 from hexhub.schema import CachedFile
@@ -109,11 +110,11 @@ class Cluster:
         self.gates: dict[str, asyncio.Event] = {}
         self.unreachable: set[str] = set()
         self.members = {
-            name: FetchCoordinator(
-                self.wires.of(name), name, self._seen, self._get(name), self.clock
-            )
+            name: FetchCoordinator(self.wires.of(name), name, self._seen, self.clock)
             for name in NAMES
         }
+        for name, member in self.members.items():
+            member.serve(PeerHandlers(self._get(name)))
 
     def _seen(self) -> list[Member]:
         return [
@@ -206,9 +207,7 @@ async def test_exactly_one_capable_voter_refreshes_packages(
     members = [replace(member, schema=4) for member in cluster._seen()]
     members = [replace(each, **reason) if each.name == excluded else each for each in members]
     refreshers = [
-        FetchCoordinator(
-            Wires().of(name), name, lambda: members, cluster._get(name), cluster.clock
-        ).is_refresher()
+        FetchCoordinator(Wires().of(name), name, lambda: members, cluster.clock).is_refresher()
         for name in NAMES
         if name != excluded
     ]

@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.errors import Unavailable
 from hexhub.formats.repository.registry_values import Severity
-from hexhub.mirror.registry.package_refresher import REVALIDATE_AFTER
+from hexhub.mirror.registry.refresh_schedule import REVALIDATE_AFTER
 from tests.hexhub.mirror.release_checks import gate, open_world, poll, settle
 
 NAMES = [f"package{number}" for number in range(12)]

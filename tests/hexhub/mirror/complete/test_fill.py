@@ -9,6 +9,7 @@ from aiohttp.web import Response
 from hexhub.domain.core import cluster_version
 from hexhub.errors import MemberTooOld
 from hexhub.schema import FillFailure
+from hexhub.storage.backends import cache_room
 from hexhub.storage.disk import disk_reserve
 from tests.hexhub.mirror.complete.fills import (
     FILES,
@@ -210,17 +211,102 @@ async def test_a_lack_of_space_stops_the_fill(world, monkeypatch, limit):
     assert (found.state, found.reason, found.is_degraded) == ("complete", None, False)
 
 
-async def test_files_that_a_filling_volume_refuses_stay_pending(empty_node, monkeypatch):
-    mirror = mirror_of(empty_node)
-    await mirror.poller.poll()
-    empty_node.hub.clock.advance(5)
-    mirror.read_ahead.allowance._measured_at = empty_node.hub.clock.monotonic()  # it had room
+async def test_files_that_a_filling_volume_refuses_stay_pending(world, empty_node, monkeypatch):
+    async def respond(request):
+        if request.path.startswith("/packages/") and not is_full:
+            is_full.append(True)
+            monkeypatch.setattr(disk_reserve, "free_bytes", lambda _: 130 << 20)
+            empty_node.hub.clock.advance(disk_reserve.MEASUREMENT_S)  # only storage notices it
+        return world.upstream.file_response(request, request.path)
+
+    is_full = []
+    await mirror_of(empty_node).poller.poll()
+    await settle(empty_node)
+    await mirror_of(empty_node).complete.update_coverage()
     monkeypatch.setattr(disk_reserve, "PUBLISHING_ROOM_MAX", 64 << 20)
-    monkeypatch.setattr(disk_reserve, "free_bytes", lambda _: 130 << 20)
+    world.upstream.outage = respond
     await run_tasks(empty_node)
     found = await status(empty_node)
     assert (found.state, found.failed, found.needs_action) == ("filling", 0, True)
     assert "volume" in found.reason
+
+
+async def test_the_fill_leaves_room_for_the_packages_in_use(world, monkeypatch):
+    node = await world.start("hub")
+    volume = mirror_of(node)._storage
+    monkeypatch.setattr(disk_reserve, "FILL_HEADROOM_MAX", 64 << 20)
+    paused_at = disk_reserve.free_bytes(node.hub.folder) - (await cache_room(volume)).free
+    monkeypatch.setattr(disk_reserve, "free_bytes", lambda _: int(paused_at) + (32 << 20))
+    await configure(node, complete=True)
+    await install(node, "oak-1.0.0")
+    world.upstream.publish("oak", "1.0.1")
+    for _ in range(2):  # the entry first waits for the fill
+        await follow(world, node, minutes=1)
+    found = await status(node)
+    assert (found.state, found.failed, found.needs_action) == ("filling", 0, True)
+    assert set(mirror_of(node).index.tarballs("oak")) == {"1.0.0", "1.0.1"}
+    assert not filled(node)
+
+
+async def test_it_warns_before_the_space_runs_out(world):
+    node = await world.start("hub")
+    await install(node, "oak-1.0.0")
+    size = mirror_of(node).cached.tarball("oak", "1.0.0").size
+    await configure(node, complete=True, quota=4 * size)
+    await mirror_of(node).eviction.measure()
+    await mirror_of(node).complete.update_coverage()
+    found = await status(node)
+    assert (found.is_degraded, found.needs_action) == (True, False)
+    assert found.lacking_bytes == int(5 * size - 2.6 * size)
+    assert "enlarge the volume or the quota by about 25 kB" in found.summary
+
+
+async def test_a_slow_first_byte_neither_marks_the_upstream_nor_stops_the_fill(world, empty_node):
+    async def respond(request):
+        if request.path.startswith("/tarballs/"):
+            await asyncio.sleep(0.1)
+        seen.append(upstream.is_slow("repo"))
+        return world.upstream.file_response(request, request.path)
+
+    upstream, seen = mirror_of(empty_node).upstream, []
+    await mirror_of(empty_node).poller.poll()
+    empty_node.hub.timings.slow_upstream_min_s = 0
+    adjust(empty_node, wait_s=0.1)
+    world.upstream.outage = respond
+    await mirror_of(empty_node).complete.update_coverage()
+    await mirror_of(empty_node).complete.fill()
+    assert (filled(empty_node), any(seen)) == (FILES, False)
+
+
+async def test_a_slow_upstream_does_not_stop_the_fill(empty_node, monkeypatch):
+    monkeypatch.setattr(mirror_of(empty_node).upstream, "is_slow", lambda site: True)
+    await run_tasks(empty_node)
+    assert filled(empty_node) == FILES
+
+
+async def test_one_large_package_uses_several_connections(world, node):
+    for number in range(12):
+        world.upstream.publish("big", f"1.0.{number}")
+    arrived, together = set(), asyncio.Event()
+
+    async def respond(request):
+        if request.path.startswith("/tarballs/") and request.path != "/tarballs/big-1.0.9.tar":
+            arrived.add(request.path)
+            if len(arrived) == 6:
+                together.set()
+            await asyncio.wait_for(together.wait(), 10)
+        return world.upstream.file_response(request, request.path)
+
+    world.upstream.outage = respond
+    await follow(world, node)
+    assert ((await status(node)).failed, together.is_set()) == (0, True)
+
+
+async def test_backups_keep_the_files_of_read_ahead_that_the_fill_fetched(world, node):
+    await install(node, "elm-1.0.0")
+    world.upstream.publish("elm", "1.2.0", needs=["oak"])
+    await follow(world, node)
+    assert filled(node) == {path for path in FILES if "/ash" in path or "elm-1.1.0" in path}
 
 
 async def test_it_waits_for_older_members(world, empty_node, monkeypatch):

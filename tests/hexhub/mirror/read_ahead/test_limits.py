@@ -7,7 +7,7 @@ import pytest
 from aiohttp.web import Response
 
 from hexhub.domain.core import cluster_version
-from hexhub.mirror.background.allowance import REQUEST_COST
+from hexhub.mirror.background.queue import REQUEST_COST, Priority
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.storage.disk import disk_reserve
 from tests.hexhub.mirror.read_ahead.walks import (
@@ -122,7 +122,7 @@ async def test_a_corrupt_tarball_is_rejected_and_retried_with_a_backoff(world, n
     await release(world, node)
     for _ in range(6):
         await follow(world, node)
-    assert (world.upstream.requests[NEW], mirror_of(node).index.get(NEW[1:])) == (3, None)
+    assert (world.upstream.requests[NEW], mirror_of(node).index.get(NEW[1:])) == (4, None)
 
 
 @pytest.mark.parametrize("route", ["/repo", ""])
@@ -149,14 +149,27 @@ async def test_read_ahead_waits_while_half_of_the_connections_are_in_use():
         await waiting
 
 
+async def test_background_downloads_get_a_connection_in_the_order_of_their_priority():
+    async def download(priority):
+        async with slots.hold("fill", priority):
+            order.append(priority)
+
+    slots, order = ConnectionSlots(2), []
+    async with slots.hold("urgent"):
+        waiting = asyncio.gather(*map(download, (Priority.REST, Priority.NEW_RELEASE)))
+        await asyncio.sleep(0)
+    await waiting
+    assert order == [Priority.NEW_RELEASE, Priority.REST]
+
+
 async def test_a_rule_stops_a_download_that_waits_for_a_connection(world, node, monkeypatch):
     upstream = mirror_of(node).upstream
     connect = upstream.spare_connection
 
     @asynccontextmanager
-    async def late_connection():
+    async def late_connection(*arguments):
         await add_rules(node, "deny web == 1.0.1")
-        async with connect():
+        async with connect(*arguments):
             yield
 
     monkeypatch.setattr(upstream, "spare_connection", late_connection)

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from structlog.testing import capture_logs
 
 from tests.hexhub.mirror.complete.fills import configure
 from tests.hexhub.mirror.read_ahead.walks import (
@@ -75,6 +76,23 @@ async def test_nothing_is_evicted_for_read_ahead_during_an_outage(world, node, m
     monkeypatch.setattr(mirror_of(node).upstream, "background_obstacle", lambda: "it fails")
     await follow(world, node)
     assert cached(node) == {*OLD, "web-1.0.0"}
+
+
+@pytest.mark.parametrize("status", [403, 503])
+async def test_nothing_is_evicted_after_a_start_until_the_upstream_responds(world, node, status):
+    await configure(node, quota=mirror_of(node).quota.limit * 51 // 50)
+    await world.advance(days=91)
+    world.upstream.statuses = dict.fromkeys(world.upstream.files, status)
+    node = await world.start("hub")
+    await request(node, "/repo/packages/web")
+    await follow(world, node)
+    assert cached(node) == {*OLD, "web-1.0.0"}
+
+    world.upstream.statuses = {}
+    with capture_logs() as logs:
+        await follow(world, node, minutes=10)
+    assert len(cached(node)) < len(OLD)
+    assert "evicted unused files to make room in the quota" in [each["event"] for each in logs]
 
 
 async def test_a_suspension_of_a_day_is_reported_until_it_ends(world, node):
