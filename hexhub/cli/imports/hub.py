@@ -16,8 +16,9 @@ from hexhub.cli.imports.source import (
     SourceUnavailable,
     Unverifiable,
 )
-from hexhub.cli.imports.source_client import SourceClient
+from hexhub.cli.imports.source_client import ORGANIZATION_ADVICE, SourceClient
 from hexhub.errors import Malformed
+from hexhub.schema import PUBLIC
 
 HIDDEN = (
     "the source's API lists this release, but its registry omits it: lift any rule that blocks "
@@ -166,6 +167,22 @@ class HubSource:
                     elif each.has_docs and label in self._without_docs:
                         self._report.unverified[f"docs of {label}"] = DOCS_NOT_SERVED
         return hidden
+
+    async def report_unseen(self, target: str, *, is_renamed: bool) -> None:
+        """Report a run that cannot have read the private packages that it was meant to copy."""
+        client, report = self._client, self._report
+        is_public = client.place.organization is None and client.repository in (None, PUBLIC)
+        if not self._names:
+            text = f"no packages were found: check the URL; {ORGANIZATION_ADVICE}"
+            if await client.is_hexhub():
+                report.unverified["source"] = text
+            else:  # scripts rely on the exit code for an empty repository of another server
+                report.tolerate("source", text)
+        elif is_public and target != PUBLIC and not is_renamed and await client.is_hexhub():
+            report.unverified["source"] = (
+                f"only this HexHub's public repository was read: {ORGANIZATION_ADVICE}; "
+                f"if its public packages belong in {target}, confirm with --rename"
+            )
 
     def label(self, part: str, name: str, version: str) -> str:
         return f"{name}-{version}.tar.gz" if part == "docs" else f"retirement of {name} {version}"

@@ -123,6 +123,7 @@ def hub(
             source = HubSource(client, scope, journal, report)
             pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run)
             await pipeline.run(TargetCheck(repository is None, rename))
+            await source.report_unseen(target.repository, is_renamed=rename)
             if client.tls_only:
                 report.warnings["signature"] = (
                     f"{len(client.tls_only)} registry files have no valid signature, and were "

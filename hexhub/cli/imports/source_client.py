@@ -59,6 +59,8 @@ PATIENCE_S = 2 * 3600.0
 REDIRECTS = 10
 TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=15.0, sock_read=60.0)
 """A large download may take any time, as long as it progresses."""
+PROBE_TIMEOUT = aiohttp.ClientTimeout(total=15.0)
+HUB_HEADERS = (response_info.HUB_HEADER, response_info.RELAY_HEADER)
 RESOURCE_SIZE_MAX = 64 << 20
 JSON_SIZE_MAX = 16 << 20
 PEM_SIZE_MAX = 64 << 10
@@ -68,6 +70,11 @@ GZIP_MAGIC = b"\x1f\x8b"
 PAGES_MAX = 1000
 TLS_ADVICE = ". Check the public key. If hex.pm has ended its RSA signature, use --trust-tls"
 TLS_LIMITS = ". --trust-tls does not apply to plain HTTP, a redirect to another host, or a hub"
+ORGANIZATION_ADVICE = "to import private packages, specify --organization NAME and --key-file FILE"
+MIRROR_ADVICE = (
+    ". Check the public key. A HexHub with a mirror serves its upstream's registry at this URL: "
+    f"{ORGANIZATION_ADVICE}; for public ones, use URL/repo and --package NAME"
+)
 
 T = TypeVar("T")
 OnResponse = Callable[[ResponseInfo], None]
@@ -151,6 +158,7 @@ class SourceClient:
         self._client = client
         self._patience_s = patience_s
         self._refusal = ""
+        self._has_hub_header = False
         self._announced_until = 0.0
         self._logins = {} if place.key else _netrc_logins()
         self._without_docs: dict[str, set[str]] = {}
@@ -299,6 +307,17 @@ class SourceClient:
             return status == 200 and body.startswith(GZIP_MAGIC)
         return False
 
+    async def is_hexhub(self) -> bool:
+        """Whether the server is a HexHub. Before 0.6.0, only its cluster status shows that."""
+        if not self._has_hub_header:
+            with suppress(
+                aiohttp.ClientError, OSError, http_client.NotAllowed, http_client.TooLarge
+            ):
+                url = f"{self.place.api_url}/cluster/status"
+                _, body = await self._client.get(url, JSON_SIZE_MAX, timeout=PROBE_TIMEOUT)
+                return b'"blobs_behind"' in body
+        return self._has_hub_header
+
     def _same(self, repository: str) -> None:
         self.repository = self.repository or repository
         if repository != self.repository:
@@ -318,6 +337,8 @@ class SourceClient:
             advice = (
                 TLS_ADVICE if infos[-1].over_tls else TLS_LIMITS if self._trust.wants_tls else ""
             )
+            if self.place.organization is None and await self.is_hexhub():
+                advice = MIRROR_ADVICE
             raise Malformed(f"registry resource: bad signature{advice}") from None
         except BadUpstreamResponse as error:
             raise Malformed(str(error)) from None
@@ -367,6 +388,7 @@ class SourceClient:
                     timeout=TIMEOUT,
                 ) as response:
                     status = response.status
+                    self._has_hub_header |= any(each in response.headers for each in HUB_HEADERS)
                     if on_response is not None:
                         on_response(response_info.describe(URL(url), redirects, response.headers))
                     if status == 200:
