@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
+import msgpack
 import msgspec
 
 from cluster.consensus import snapshots
@@ -147,7 +148,7 @@ class Exporter(Generic[T]):
             description = describe(view)
             self._refresh(rows)
             chunks = [each.saved for each in self._ranges.values()]
-            metadata = msgspec.msgpack.encode(rows.metadata())
+            metadata = msgpack.packb(rows.metadata())
             return Export(chunks, metadata, description), rows.applied()
 
     def _confirm(self, applied: int) -> bool:
@@ -217,7 +218,7 @@ class Exporter(Generic[T]):
                 if not omit(table.decode(state_machine.record_of(row)))
             ]
         records = (table.decode(state_machine.record_of(row)) for _, row in items if table)
-        data = msgspec.msgpack.encode(items)
+        data = msgpack.packb(items)
         chunk = Chunk(start, data, table.record if table else None, records)
         return _Range(stop, applied, self._save(chunk))
 

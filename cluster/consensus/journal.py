@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import overload
 
+import msgpack
 import msgspec
 
 from cluster import configuration
@@ -133,7 +134,7 @@ class Journal:
     def rebase(self, index: int, voters: tuple[str, ...], non_voters: NonVoters) -> None:
         """Record the members as of entry `index`, so that earlier entries can be deleted."""
         self._base, self._non_voters = (index, tuple(voters)), non_voters
-        self._values[b"base"] = msgspec.msgpack.encode(self._base)
+        self._values[b"base"] = msgpack.packb(self._base)
         self._values[b"non-voters"] = msgspec.msgpack.encode(non_voters)
 
     def configuration_at(self, index: int) -> Configuration:
@@ -256,7 +257,7 @@ class Journal:
     def setCurrentTerm(self, term: int, votedForNodeId: str | None) -> None:
         """Store the term and vote durably, so that a restarted member cannot vote twice."""
         self._term, self._vote = term, votedForNodeId
-        self._values[b"term"] = msgspec.msgpack.encode((term, votedForNodeId))
+        self._values[b"term"] = msgpack.packb((term, votedForNodeId))
         self.sync()
 
     def getCurrentTerm(self) -> int:
@@ -371,8 +372,9 @@ class Journal:
 def _metadata_checksum(values: dict[bytes, bytes]) -> bytes:
     """Encode a CRC32 of the metadata, with the identity that it belongs to."""
     covered = sorted(item for item in values.items() if item[0] != CHECKSUM)
-    crc = zlib.crc32(msgspec.msgpack.encode(covered))
-    return msgspec.msgpack.encode((crc, values.get(b"identity", b"")))
+    crc = zlib.crc32(msgpack.packb(covered))
+    checksum: bytes = msgpack.packb((crc, values.get(b"identity", b"")))
+    return checksum
 
 
 def _verify_metadata(values: dict[bytes, bytes]) -> None:

@@ -37,6 +37,8 @@ class Exports:
         result = await self.exporter.export(raw_rows, commit or self.commit)
         rows = [tuple(row) for data in result.chunks for row in msgspec.msgpack.decode(data)]
         assert rows == [row for row in result.description if b"." not in row[0].split(b"\0")[0]]
+        for data in (*result.chunks, result.metadata):  # as earlier releases encoded them
+            assert msgspec.msgpack.encode(msgspec.msgpack.decode(data)) == data
         return result
 
 
