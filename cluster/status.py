@@ -68,6 +68,8 @@ class Status:
     """The addresses of rejected copies of members, with the name of each original."""
     conflicts: tuple[str, ...] = ()
     """The connected members whose history conflicts with this node's."""
+    duplicate_name: str = ""
+    """The name that several fresh nodes share, if that prevents them from forming a cluster."""
 
 
 @dataclass(frozen=True, slots=True)

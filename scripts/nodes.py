@@ -38,6 +38,7 @@ JOIN_S = 300.0
 SHOWN_LINES = 40
 NEEDS_OPERATOR = re.compile(
     r"\d+ (more|fresh) node|a (cluster to|single cluster|response from)|the leader's data"
+    r"|unique node names"
 )
 """A node that waits for one of these has no banner until another node is started or stopped."""
 
@@ -198,6 +199,37 @@ def _print_banner(config: Config, running: RunningNode, lines: list[str]) -> Non
     print(f"{running.name} runs at {running.url} (pid {running.pid}, log {log})")
     if wanted := _cluster(running).get("waits_for"):
         print(f"Waiting for {wanted}")
+    _print_problems(running)
+
+
+def _print_problems(running: RunningNode) -> None:
+    """Print this node's problems. Nodes start one at a time, so a missing quorum is not one yet."""
+    bad = [each for each in _run_checks(running) if each["level"] == "bad"]
+    if any(each["cause"] == "no_quorum" for each in bad):
+        print("Waiting for a quorum: start the other voters")
+    explained = {"no_quorum"} | {each["cause"] for each in bad if not each["summary"]} - {""}
+    for each in bad:
+        is_own = running.name in each["members"] if each["members"] else not each["summary"]
+        if is_own and not (each["summary"] and each["cause"] in explained):
+            print(f"Problem: {each['check']}: {each['message']}\n  Next step: {each['fix']}")
+
+
+def _run_checks(running: RunningNode) -> list[dict[str, Any]]:
+    """Return fresh findings. A node without a cluster has none."""
+    deadline, path = time.monotonic() + PROBE_S, "/findings?renew=true"
+    folder = Path(running.data_dir)
+    try:
+        while True:
+            code, value = control_socket.request(folder, "GET", path, timeout_s=PROBE_S)
+            if code != 200:
+                return []
+            if not value["renewing"] or time.monotonic() > deadline:
+                return list(value["findings"])
+            path = "/findings"
+            time.sleep(POLL_S)
+    except (OSError, ValueError) as error:
+        print(f"The node's checks could not be read ({error}): run hexhub doctor")
+        return []
 
 
 def _log(config: Config) -> Path:

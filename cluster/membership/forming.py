@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, Protocol
@@ -29,6 +30,7 @@ class FreshNode(Protocol):
     settings: NodeSettings
     waits_for: str
     lacks: int
+    duplicate_name: str
 
     @property
     def address(self) -> Address:
@@ -53,7 +55,8 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
     while True:
         peers = [] if discovery is None else await discovery.peers()
         fresh, clusters, unconfirmed = await query_peers(membership, peers, node.address)
-        node.lacks = 0
+        names = sorted({name, *(hello.name for hello, _ in fresh)})
+        node.lacks, node.duplicate_name = 0, ""
         if node.has_cluster:
             return
         if reason := _describe_ambiguity(clusters, unconfirmed):  # a join is permanent
@@ -73,21 +76,39 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
                     log.warning("failed to join the cluster: %s", error)
         elif settings.replica:
             node.waits_for = "a cluster to join as a replica"
-        elif len(names := sorted({name, *fresh})) < expect or name in fresh:
+        elif duplicate := _find_duplicate(name, fresh, is_short=len(names) < expect):
+            places = [node.address] if duplicate == name else []
+            places += [at for hello, at in fresh if hello.name == duplicate]
+            reason = (
+                f"unique node names, because the nodes at "
+                f"{' and '.join(map(format_address, sorted(places)))} are each named {duplicate}"
+            )
+            if node.waits_for != reason:
+                log.warning("waiting for %s: restart them with different names", reason)
+            node.waits_for, node.duplicate_name = reason, duplicate
+        elif len(names) < expect:
             node.waits_for = f"{expect} fresh nodes, found {', '.join(names)}"
-            node.lacks = max(0, expect - len(names))
+            node.lacks = expect - len(names)
         elif names[0] != name or load_promise(directory) not in (None, name):
             node.waits_for = f"{load_promise(directory) or names[0]} to form the cluster"
         else:
             save_promise(directory, name)
-            requests = [membership.request_promise(address) for _, address in fresh.values()]
+            by_name = {hello.name: address for hello, address in fresh}
+            requests = [membership.request_promise(address) for address in by_name.values()]
             answers = await asyncio.gather(*requests, return_exceptions=True)
             if sum(answer is True for answer in answers) >= expect - 1:
-                log.info("%s forms the cluster, promised by %s", name, ", ".join(fresh))
+                log.info("%s forms the cluster, promised by %s", name, ", ".join(by_name))
                 await node.begin()
                 return
             node.waits_for = "the promises of other fresh nodes"
         await asyncio.sleep(GATHER_SECONDS)
+
+
+def _find_duplicate(own: str, fresh: list[tuple[Hello, Address]], *, is_short: bool) -> str:
+    """Return a shared name that blocks this node. Enough other names can form a cluster anyway."""
+    counts = Counter([own, *(hello.name for hello, _ in fresh)])
+    candidates = [own, *sorted(counts)] if is_short else [own]
+    return next((name for name in candidates if counts[name] > 1), "")
 
 
 def _describe_ambiguity(clusters: list[Address], unconfirmed: list[Peer]) -> str:
@@ -130,16 +151,16 @@ async def choose_member(membership: Membership, listed: Sequence[Peer], me: Addr
 
 async def query_peers(
     membership: Membership, peers: Iterable[Peer], me: Address, *, all_former: bool = False
-) -> tuple[dict[str, tuple[Hello, Address]], list[Address], list[Peer]]:
+) -> tuple[list[tuple[Hello, Address]], list[Address], list[Peer]]:
     """Query all peers.
 
-    Returns the fresh nodes by name, one member's address per cluster, and the unresponsive peers
+    Returns each fresh process once, one member's address per cluster, and the unresponsive peers
     that are known to have been in another cluster. `all_former` adds such peers that respond,
     including this node: losing their data does not make a former member's cluster theirs.
 
     A cluster without a leader is omitted if another one was restored or recovered from it.
     """
-    fresh: dict[str, tuple[Hello, Address]] = {}
+    fresh: dict[tuple[str, str], tuple[Hello, Address]] = {}
     members: dict[str, Address] = {}
     with_leader: dict[str, Address] = {}
     superseded: set[str] = set()
@@ -156,7 +177,8 @@ async def query_peers(
         if hello.process == membership.process:  # this node, under a host name or another address
             return
         if state.fresh:
-            fresh[hello.name] = (hello, address)
+            key = hello.name, hello.process  # a process may respond at several addresses
+            fresh[key] = hello, min(address, fresh[key][1]) if key in fresh else address
         elif state.leader or state.members:
             members[hello.cluster] = address
             superseded.update(hello.ancestors)
@@ -172,7 +194,7 @@ async def query_peers(
         for at in sorted(found if all_former else unresponsive)
         if found[at].name in former or at in former.values()
     ]
-    return fresh, sorted((current | with_leader).values()), unconfirmed
+    return list(fresh.values()), sorted((current | with_leader).values()), unconfirmed
 
 
 def save_former_peers(directory: Path, peers: dict[str, Address]) -> None:

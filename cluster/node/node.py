@@ -94,6 +94,7 @@ class Node:
         """Set when the application must close this node and open it again."""
         self.waits_for = ""
         self.lacks = 0
+        self.duplicate_name = ""
         self._raft: Raft | None = None
         self._lock = lock
         self._rows = rows
@@ -519,6 +520,7 @@ class Node:
             removed=self.removed,
             waits_for=self.waits_for,
             lacks=self.lacks,
+            duplicate_name=self.duplicate_name,
             refused={} if self._network.streams is None else self._network.streams.refused,
             replica=self.replica,
             staleness=self.staleness,

@@ -55,6 +55,8 @@ class NotReadyHandler:
                 message = "this node joins its cluster automatically; see hexhub cluster status"
             if (seen := self._node.status()).lacks:
                 message += f"; waiting for {cluster_members.waiting_reason(seen)}"
+            if seen.duplicate_name:  # without the addresses, which are for operators
+                message += f"; several nodes have the same name; {cluster_members.RENAME_ADVICE}"
             if seen.refused:
                 message += f"; {cluster_members.describe_rejected_peers(seen)}"
             value = {"status": 503, "message": message}

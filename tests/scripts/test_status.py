@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 
 from hexhub.config import load
 from hexhub.http.tls import Certificates
@@ -82,17 +81,39 @@ def test_a_removed_node_is_not_reported_as_a_member(seen, monkeypatch, tmp_path)
     assert requests == [{"target": "b@127.0.0.1", "discard": "a"}]
 
 
-async def test_a_node_that_serves_tls_is_healthy(tmp_path):
+def _finding(check, members, cause="", level="bad", *, summary=False):
+    texts = {"check": check, "message": "fails", "fix": "repair it", "cause": cause}
+    return texts | {"members": members, "level": level, "summary": summary}
+
+
+def test_start_prints_only_the_nodes_own_problems(monkeypatch, tmp_path, capsys):
+    findings = [
+        _finding("service", [], "outage:publish", summary=True),
+        _finding("node", ["a"], "storage", summary=True),
+        _finding("storage", ["a"], "storage"),
+        _finding("upstream", ["a"]),
+        _finding("cluster", ["a"], "no_quorum", summary=True),
+        _finding("member b", ["b"], "unreachable"),
+        _finding("backups", ["a"], level="note"),
+    ]
+    replies = iter([{"renewing": True, "findings": []}, {"renewing": False, "findings": findings}])
+    monkeypatch.setattr(nodes.control_socket, "request", lambda *_, **__: (200, next(replies)))
+    nodes._print_problems(RunningNode("a", 7, "127.0.0.1", 1, "", str(tmp_path)))
+    assert capsys.readouterr().out == (
+        "Waiting for a quorum: start the other voters\n"
+        "Problem: storage: fails\n  Next step: repair it\n"
+        "Problem: upstream: fails\n  Next step: repair it\n"
+    )
+
+
+async def test_a_node_that_serves_tls_is_healthy(tmp_path, aiohttp_raw_server):
     async def respond(request):
         return web.Response()
 
-    server = RawTestServer(respond)
-    await server.start_server(ssl=Certificates(*certificates.write(tmp_path, "hub.test")).context)
+    context = Certificates(*certificates.write(tmp_path, "hub.test")).context
+    server = await aiohttp_raw_server(respond, ssl=context)
     node = RunningNode("a", 7, "127.0.0.1", server.port, "https://hub.test", str(tmp_path))
-    try:
-        assert await asyncio.to_thread(nodes._health, node) == "healthy"
-    finally:
-        await server.close()
+    assert await asyncio.to_thread(nodes._health, node) == "healthy"
 
 
 @pytest.mark.parametrize(("host", "is_listed"), [("127.0.0.1", True), ("10.0.0.2", False)])

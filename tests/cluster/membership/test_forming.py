@@ -64,6 +64,37 @@ async def test_too_few_fresh_nodes_form_nothing(members: Members) -> None:
     assert recovery.is_fresh(nodes[0].settings.directory)
 
 
+@pytest.mark.parametrize("names", ["aaa", "abb"])
+async def test_nodes_with_one_name_report_it_instead_of_missing_nodes(members, caplog, names):
+    seen, nodes = FakeDiscovery(), []
+    for number, name in enumerate(names):
+        more = {"clustering": True, "expect": 3, "directory": members.root / str(number)}
+        nodes.append(await members.open(name, discovery=seen, **more))
+        members.nodes[str(number)] = members.nodes.pop(name)
+    seen.found = peers_of(*nodes)
+    await eventually(lambda: all(node.status().duplicate_name == names[-1] for node in nodes))
+    await seen.rounds(6)
+    for node in nodes:
+        assert node.status().lacks == 0
+        assert node.waits_for.endswith(f"are each named {names[-1]}")
+        assert node.waits_for.count("127.0.0.1:") == names.count(names[-1])
+    assert caplog.text.count("unique node names") == 3
+
+    for number in (1, 2):
+        await members.nodes.pop(str(number)).close()
+    nodes[1:] = [await fresh(members, name, seen) for name in "bc"]
+    seen.found = peers_of(*nodes)
+    await eventually(lambda: all(map(joined, nodes)))
+    assert not nodes[0].status().duplicate_name
+
+
+async def test_a_node_with_two_addresses_is_no_duplicate(members: Members) -> None:
+    seen = FakeDiscovery()
+    nodes = [await fresh(members, name, seen) for name in "ab"]
+    seen.found = [*peers_of(*nodes), *(Peer("", "localhost", node.address[1]) for node in nodes)]
+    await eventually(lambda: all(node.status().lacks == 1 for node in nodes))
+
+
 async def test_a_fresh_node_joins_an_existing_cluster_regardless_of_expect(
     members: Members,
 ) -> None:

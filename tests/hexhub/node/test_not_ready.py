@@ -91,6 +91,20 @@ async def test_a_forming_node_reports_how_many_peers_it_awaits(
     )
 
 
+@pytest.mark.parametrize("path", ["/names", "/cluster"])
+async def test_a_shared_name_is_reported_without_advice_to_run_alone(tmp_path, path):
+    node = await Node.open(NodeSettings(name="n", directory=tmp_path), schema)
+    try:
+        node.waits_for, node.duplicate_name = "the nodes at 192.0.2.1:5000", "n"
+        handler = NotReadyHandler(node, insider=path == "/cluster")
+        body = (await handler(make_mocked_request("GET", path))).body.decode()
+    finally:
+        await node.close()
+    assert "set a different NODE_NAME" in body
+    assert "CLUSTER_EXPECT" not in body
+    assert ("192.0.2.1" in body) == (path == "/cluster")
+
+
 async def test_an_unready_node_reports_its_public_cluster_status(tmp_path: Path) -> None:
     status, _, body = await _request(tmp_path, "GET", "/api/cluster/status")
     assert status == 503

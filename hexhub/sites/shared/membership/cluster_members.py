@@ -18,6 +18,8 @@ from hexhub.schema import empty_node
 from hexhub.sites.shared.membership import cluster_join_audit
 from hexhub.storage.copying.backfill import Backlog
 
+RENAME_ADVICE = "set a different NODE_NAME on each node, and restart it"
+
 
 def state(
     node: Node,
@@ -99,6 +101,8 @@ def is_stale_replica(hub: Hub) -> bool:
 
 def waiting_reason(seen: Status) -> str:
     """Describe what an unclustered node is waiting for, and how to start it standalone."""
+    if seen.duplicate_name:
+        return f"{seen.waits_for}; {RENAME_ADVICE}"
     if not seen.lacks:
         return seen.waits_for
     more = f"{seen.lacks} more node{'s' if seen.lacks > 1 else ''}"
