@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 from botocore.exceptions import SSLError
 
 import hexhub
@@ -43,7 +42,7 @@ class Server:
 
 
 @pytest.fixture
-async def server(tmp_path, monkeypatch):
+async def server(tmp_path, monkeypatch, aiohttp_raw_server):
     """Python before 3.13 gets that version's defaults."""
     create = ssl.create_default_context
 
@@ -56,11 +55,9 @@ async def server(tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     found = Server(tmp_path)
-    listener = RawTestServer(found.respond)
-    await listener.start_server(ssl=found.context)
+    listener = await aiohttp_raw_server(found.respond, ssl=found.context)
     found.port, found.url = listener.port, f"https://localhost:{listener.port}"
-    yield found
-    await listener.close()
+    return found
 
 
 def settings(server, ca, **more):

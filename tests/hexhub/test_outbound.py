@@ -25,23 +25,20 @@ def no_proxy(monkeypatch):
 
 
 @pytest.fixture
-async def urls(tmp_path, monkeypatch):
+async def urls(tmp_path, monkeypatch, aiohttp_raw_server):
     """A plain HTTP server, and HTTPS servers by who trusts them."""
 
     async def respond(request):
         return web.Response()
 
     found = {}
-    async with AsyncExitStack() as stack:
-        for name in ("system", "company", "unknown", "plain"):
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(*certificates.write(tmp_path, name, name, "localhost"))
-            server = RawTestServer(respond)
-            await server.start_server(ssl=None if name == "plain" else context)
-            stack.push_async_callback(server.close)
-            found[name] = f"{server.scheme}://localhost:{server.port}"
-        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
-        yield found
+    for name in ("system", "company", "unknown", "plain"):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(*certificates.write(tmp_path, name, name, "localhost"))
+        server = await aiohttp_raw_server(respond, ssl=None if name == "plain" else context)
+        found[name] = f"{server.scheme}://localhost:{server.port}"
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
+    return found
 
 
 @pytest.fixture

@@ -53,15 +53,10 @@ class ImageHost:
 
 
 @pytest.fixture
-async def image_host() -> AsyncIterator[ImageHost]:
+async def image_host(aiohttp_raw_server) -> ImageHost:
     instance = ImageHost()
-    runner = web.ServerRunner(web.Server(instance.answer))
-    await runner.setup()
-    site = web.TCPSite(runner, "127.0.0.1", 0)
-    await site.start()
-    instance.port = site.port
-    yield instance
-    await runner.cleanup()
+    instance.port = (await aiohttp_raw_server(instance.answer)).port
+    return instance
 
 
 class Clock:

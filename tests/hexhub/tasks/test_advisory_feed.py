@@ -6,7 +6,6 @@ import io
 import json
 import ssl
 import zipfile
-from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,7 +13,6 @@ from pathlib import Path
 import aiohttp
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 
 from hexhub.domain.catalog import advisories
 from hexhub.errors import Malformed
@@ -36,7 +34,7 @@ class Address:
 
 
 @pytest.fixture
-async def address() -> AsyncIterator[Address]:
+async def address(aiohttp_raw_server) -> Address:
     address = Address()
 
     async def handle(request: web.BaseRequest) -> web.Response:
@@ -45,11 +43,9 @@ async def address() -> AsyncIterator[Address]:
             return web.Response(status=302, headers={"Location": "/all.zip"})
         return web.Response(status=address.status, body=address.body)
 
-    server = RawTestServer(handle, host="127.0.0.1")
-    await server.start_server()
+    server = await aiohttp_raw_server(handle)
     address.url = str(server.make_url("/all.zip"))
-    yield address
-    await server.close()
+    return address
 
 
 def feed(hub: TestHub, address: Address) -> AdvisoryFeed:
@@ -97,7 +93,7 @@ async def test_the_feed_uses_the_proxy_from_the_environment(
 
 
 async def test_the_feed_trusts_a_configured_private_ca(
-    hub: TestHub, address: Address, tmp_path: Path
+    hub: TestHub, address: Address, tmp_path: Path, aiohttp_raw_server
 ) -> None:
     certificate, key = certificates.write(tmp_path, "localhost")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -106,13 +102,11 @@ async def test_the_feed_trusts_a_configured_private_ca(
     async def handle(request: web.BaseRequest) -> web.Response:
         return web.Response(body=json.dumps(advisory()).encode())
 
-    server = RawTestServer(handle, scheme="https", host="localhost")
-    await server.start_server(ssl=context)
-    url = str(server.make_url("/all.zip"))
+    server = await aiohttp_raw_server(handle, ssl=context)
+    url = f"https://localhost:{server.port}/all.zip"
     with pytest.raises(aiohttp.ClientError):
         await AdvisoryFeed(hub.hub.node, url, hub.hub.now).fetch()
     assert await AdvisoryFeed(hub.hub.node, url, hub.hub.now, certificate).fetch() == 1
-    await server.close()
 
 
 async def test_an_osv_index_is_rejected_with_the_export_url(hub: TestHub, address: Address) -> None:

@@ -20,7 +20,9 @@ SVG = b'<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"/>'
 
 
 @pytest.fixture
-async def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[TestHub]:
+async def hub(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aiohttp_raw_server
+) -> AsyncIterator[TestHub]:
     """A hub that gets to other hosts by a proxy, which answers for all of them."""
 
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
@@ -28,14 +30,10 @@ async def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
             return web.Response(body=PNG, content_type="image/png")
         return web.Response(status=404)
 
-    runner = web.ServerRunner(web.Server(handle))
-    await runner.setup()
-    site = web.TCPSite(runner, "127.0.0.1", 0)
-    await site.start()
-    monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{site.port}")
+    proxy = await aiohttp_raw_server(handle)
+    monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{proxy.port}")
     async with hubs.running(tmp_path, hexhub_readme_pictures="true") as hub:
         yield hub
-    await runner.cleanup()
 
 
 async def page(person: Person, path: str) -> str:
