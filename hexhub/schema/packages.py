@@ -105,6 +105,8 @@ class Release(Record, kw_only=True):
     """The licenses of a backport that declared other licenses than its package."""
     licenses: tuple[str, ...] | None = None
     """The licenses that this release declares; None if it was published before 0.5.0."""
+    meta: PackageMeta | None = None
+    """The metadata of this release's tarball; None if it was published before 0.11.0."""
     replaced_at: datetime | None = None
     """When another tarball last replaced this version's."""
     created_at: datetime
@@ -114,6 +116,16 @@ class Release(Record, kw_only=True):
     def content_date(self) -> datetime:
         """Since when this tarball has been published. Cooldowns and retention count from it."""
         return max(self.created_at, self.replaced_at or self.created_at)
+
+    @property
+    def declared_licenses(self) -> tuple[str, ...] | None:
+        """The licenses that rules evaluate; None if those of the package apply."""
+        return self.backport_licenses if self.licenses is None else self.licenses
+
+    @property
+    def known_publisher(self) -> str | None:
+        """The publisher to show. An import stores a substitute, because its source names none."""
+        return self.publisher if self.provenance else None
 
     @property
     def is_placeholder(self) -> bool:

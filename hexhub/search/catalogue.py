@@ -313,7 +313,7 @@ def _summarize(package: Package, found: ReleaseList, counted: dict[str, int]) ->
         total_downloads=counted.get("all", 0),
         published=tuple(
             PublishedRelease(
-                each.repository, each.package, each.version, each.publisher, each.created_at
+                each.repository, each.package, each.version, each.known_publisher, each.created_at
             )
             for each in newest
         ),

@@ -92,7 +92,7 @@ def _release(
         else None,
         advisory_indexes=advisory_indexes,
         published_at=release.content_date,
-        licenses=release.backport_licenses if release.licenses is None else release.licenses,
+        licenses=release.declared_licenses,
     )
 
 

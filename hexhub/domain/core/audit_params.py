@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hexhub.domain.core import provenance
 from hexhub.domain.core.audit import Params, subject_id
+from hexhub.domain.core.events import format_timestamp
 from hexhub.schema import Key, Organization, Package, Release, User
 from hexhub.schema.access_types import Level
 
@@ -48,6 +49,7 @@ def release(of: Package, row: Release) -> Params:
             "retirement": {"reason": retirement.reason, "message": retirement.message}
             if retirement
             else None,
+            "replaced_at": format_timestamp(row.replaced_at) if row.replaced_at else None,
             **built,
         },
     }

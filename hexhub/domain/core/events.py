@@ -270,6 +270,8 @@ def summarize(who: str, kind: str, params: Mapping[str, Any]) -> str:
     """
     template = KINDS.get(kind)
     summary = template.format_map(_Names(template_values(params))) if template else f"did {kind}"
+    if kind == "release.publish" and params.get("release", {}).get("replaced_at"):
+        summary += " as a replacement"
     if (target := params.get("target_user")) and target not in summary.split():
         summary += f" (account {target})"
     return " ".join((summary if kind in ANNOUNCEMENTS else f"{who} {summary}").split())

@@ -17,7 +17,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.auth import revocations
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import packages, quotas
+from hexhub.domain.catalog import packages, quotas, release_meta
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
@@ -27,12 +27,10 @@ from hexhub.domain.rules import upstream_names
 from hexhub.errors import NotFound
 from hexhub.schema import (
     PUBLIC,
-    AuditRecord,
     ExpiredRelease,
     ImportedPackage,
     Membership,
     Package,
-    PackageMeta,
     Release,
     Removed,
     StagedRelease,
@@ -89,7 +87,8 @@ def remove_release(
     for row in rows:
         cascade.delete(tx, row, now)
     if tx.get(Package, repository, name) is not None:
-        package = packages.with_changes(package, now, meta=_remaining_meta(tx, package, release))
+        meta = release_meta.after_deleting(tx, package, release)
+        package = packages.with_changes(package, now, meta=meta)
         tx.put(package)
     _reserve(tx, repository, name, release.version, text, rows, now)
     revocations.mark_block(tx, repository)
@@ -107,29 +106,6 @@ def retains_name(view: View, repository: str, name: str) -> bool:
     """
     imported = view.get(ImportedPackage, repository, name)
     return repository != PUBLIC and imported is not None and not imported.removed
-
-
-def _remaining_meta(view: View, package: Package, removed: Release) -> PackageMeta:
-    """The metadata of the last published release that remains. Only the audit log stores it.
-
-    The licenses never change, because that could lift a license rule.
-    """
-    remaining = {row.version for row in view.scan(Release, package.repository, package.name)}
-    is_source = False
-    for record in view.find(AuditRecord, "package", audit.subject(package), reverse=True):
-        if record.action != "release.publish":
-            continue
-        version = record.params["release"]["version"]
-        is_source = is_source or version == removed.version
-        if version not in remaining:
-            continue
-        if not is_source:
-            return package.meta
-        if "meta" in record.params["package"]:
-            meta = msgspec.convert(record.params["package"]["meta"], PackageMeta)
-            return msgspec.structs.replace(meta, licenses=package.meta.licenses)
-        break
-    return PackageMeta(licenses=package.meta.licenses) if is_source else package.meta
 
 
 def remove_package(

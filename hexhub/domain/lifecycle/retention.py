@@ -311,13 +311,15 @@ def record_run(
         return
     more = count - len(listed)
     owners = packages.reachable_owners(tx, row.repository, row.package)
+    full_name = row.package if row.repository == PUBLIC else f"{row.repository}/{row.package}"
     values = {
         "repository": row.repository,
         "count": str(count),
         "releases": ", ".join([*listed, *([f"and {more} more"] if more > 0 else [])]),
-        "path": f"/orgs/{row.repository}/publishing"
-        if row.repository != PUBLIC
-        else f"/packages/{row.package}?show=manage",
+        # An owner may not be allowed to open the organization's settings.
+        "path": f"/packages/{full_name}?show=manage"
+        if row.package
+        else f"/orgs/{row.repository}/publishing",
     }
     recipients = owners if row.package and owners else [row.repository]
     mail_queue.queue_for_users(

@@ -146,7 +146,7 @@ def publish(
             organization=owner if is_member else None,
         )
         package = result.package
-        releases.notify_owners(tx, package, release, now)
+        releases.notify_owners(tx, package, result.release, now)
     if scan is not None and not is_member:
         secret_scans.publish(tx, origin, package, release, scan, now)
     if owner is not None and owner != origin.actor.organization:
@@ -310,9 +310,11 @@ def approve(
     if not origin.operator and len(row.approvals) < row.needed:
         tx.put(row)
         return row
-    _notify_submitter(tx, row, "release_approved", "", now)
     # Events of different actors are ordered by time alone, and the publish follows the approval.
-    release = _publish_approved(tx, row, now + timedelta(microseconds=1))
+    published_at = now + timedelta(microseconds=1)
+    release = _publish_approved(tx, row, published_at)
+    replaced_at = releases.replacement_date(release, published_at)
+    _notify_submitter(tx, row, "release_approved", "", now, replaced_at=replaced_at)
     approvals_results.conclude(tx, row, approvals_results.APPROVED, now)
     return release
 
@@ -364,10 +366,10 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
         created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
         updated_at=now,
     )
-    releases.put(tx, origin, release, row.meta, row.clash, now, staged_at=row.staged_at)
+    published = releases.put(tx, origin, release, row.meta, row.clash, now, staged_at=row.staged_at)
     if row.secrets is not None:
         secret_scans.save_results(tx, [row.secrets])
-    return release
+    return published.release
 
 
 def _submitter_origin(view: View, row: StagedRelease) -> Origin:
@@ -571,8 +573,8 @@ def _notify_approvers(tx: Transaction, row: StagedRelease, now: datetime) -> Non
 
 
 def _notify_submitter(
-    tx: Transaction, row: StagedRelease, template: str, reason: str, now: datetime
+    tx: Transaction, row: StagedRelease, template: str, reason: str, now: datetime, **more: str
 ) -> None:
     if (name := submitter(row)) is not None:
         recipients = packages.reachable(tx, row.repository, [name])
-        mail_queue.queue_for_users(tx, recipients, template, _values(row, reason), now)
+        mail_queue.queue_for_users(tx, recipients, template, _values(row, reason) | more, now)

@@ -11,14 +11,14 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import packages, publishing_rules, quotas
+from hexhub.domain.catalog import packages, publishing_rules, quotas, release_meta
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, locks
 from hexhub.domain.publishing import admission, approvals_results
 from hexhub.domain.publishing.candidates import Candidate
-from hexhub.domain.rules import license_rules, upstream_names
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
 from hexhub.formats.packages.version import Version
 from hexhub.schema import (
@@ -113,11 +113,12 @@ def put(
         )
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
-    declared = meta.licenses
-    meta = license_rules.meta_after_release(tx, package, release.version, meta)
-    own = None if declared == meta.licenses else declared
-    release = msgspec.structs.replace(release, backport_licenses=own, licenses=declared)
-    package = packages.with_changes(package, now, meta=meta)
+    shared = release_meta.after_publishing(tx, package, release.version, meta)
+    own = None if meta.licenses == shared.licenses else meta.licenses
+    release = msgspec.structs.replace(
+        release, meta=meta, backport_licenses=own, licenses=meta.licenses
+    )
+    package = packages.with_changes(package, now, meta=shared)
     tx.put(package)
     tx.put(release)
     approvals_results.discard(tx, release, docs_only=False)
@@ -137,10 +138,18 @@ def notify_owners(tx: Transaction, package: Package, release: Release, now: date
         "version": release.version,
         "publisher": release.publisher or "",
         "organization": "" if package.repository == PUBLIC else package.repository,
+        "replaced_at": replacement_date(release, now),
+        # A Gleam package may list mix too, but its project has no mix.exs.
+        "tool": "mix" if {"mix", "gleam"}.intersection(release.build_tools) == {"mix"} else "",
     }
     mail_queue.queue_for_users(
         tx, packages.notification_recipients(tx, package), "release_published", values, now
     )
+
+
+def replacement_date(release: Release, now: datetime) -> str:
+    """Format the time for an email if the upload at `now` replaced a tarball; otherwise empty."""
+    return f"{now:%Y-%m-%d %H:%M} UTC" if release.replaced_at == now else ""
 
 
 def new_release(
@@ -188,7 +197,8 @@ def revert(
         tx, origin, "release.revert", audit_params.release(package, release), now, package=package
     )
     if others:
-        tx.put(packages.with_changes(package, now))
+        meta = release_meta.after_deleting(tx, package, release)
+        tx.put(packages.with_changes(package, now, meta=meta))
         return
     if any(
         dependant.package != name or dependant.repository != repository

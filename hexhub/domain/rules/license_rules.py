@@ -11,16 +11,12 @@ import re
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 
-import msgspec
-
-from cluster import View
 from hexhub.errors import Invalid
 from hexhub.formats.licenses import license_names, license_terms, spdx
 from hexhub.formats.licenses.license_terms import LENGTH_MAX, UNKNOWN, Terms
-from hexhub.formats.packages.version import sort_key
 from hexhub.formats.text.quoted import quoted
 from hexhub.formats.text.spelling import suggestion
-from hexhub.schema import Package, PackageMeta, Release, Rule
+from hexhub.schema import Rule
 
 KIND = "licence"
 NONE = "none"
@@ -74,21 +70,6 @@ def _identify(text: str) -> str | None:
         return found
     has_version = any(map(str.isdigit, text))
     return f"{gnu['family']}-{gnu['version']}-*" if has_version else f"{gnu['family']}-*"
-
-
-def meta_after_release(
-    view: View, package: Package, version: str, meta: PackageMeta
-) -> PackageMeta:
-    """Return a package's metadata once this version is published with `meta`.
-
-    The licenses are those of the highest version, so that a backport cannot lift a rule.
-    """
-    if meta.licenses == package.meta.licenses:
-        return meta
-    key, releases = sort_key(version), view.scan(Release, package.repository, package.name)
-    if any(sort_key(each.version) > key for each in releases):
-        return msgspec.structs.replace(meta, licenses=package.meta.licenses)
-    return meta
 
 
 def evaluate(declared: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | None, str]:

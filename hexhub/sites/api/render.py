@@ -260,7 +260,7 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
         ),
         "meta": _release_meta(release),
         "downloads": None,
-        "publisher": _who_minimal(hub, view, release.publisher) if release.publisher else None,
+        "publisher": _who_minimal(hub, view, name) if (name := release.known_publisher) else None,
     }
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import html
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -162,18 +162,64 @@ def test_packages_and_docs_are_published_retired_and_reverted(
     assert reader.node.request("GET", path, key=reader.key).status == 404
 
 
-def test_a_release_is_retired_and_reverted_with_the_commands_in_the_email(reader: Reader) -> None:
-    project = write_project(reader.folder / "mail", "my_package", "1.2.0")
-    machine = reader.machine("mail", project)
-    values = {"package": "my_package", "version": "1.2.0", "publisher": "mara", "organization": ""}
+def _release_email(reader: Reader, repository: str, version: str, tool: str) -> list[str]:
+    """The commands in the email about a release of my_package."""
+    values = {"package": "my_package", "version": version, "publisher": "mara", "tool": tool}
+    values["organization"] = "" if repository == "hexpm" else repository
     mail = text.render_email("release_published", values, reader.node.url).text
-    revert, retire = [line for line in mail.splitlines() if line.startswith(COMMANDS)]
-    (publish, *_) = reader.lines("/help/docs" + PUBLIC)
+    return [line for line in mail.splitlines() if line.startswith(COMMANDS)]
 
-    reader.paste(machine, publish.replace("publish docs", "publish"), retire, revert)
 
-    gone = reader.node.request("GET", "/api/packages/my_package/releases/1.2.0", key=reader.key)
-    assert gone.status == 404
+@pytest.mark.parametrize("is_set_up", [False, True])
+@pytest.mark.parametrize("repository", ["hexpm", "acme"])
+def test_a_release_is_retired_and_reverted_with_the_commands_in_the_email(
+    reader: Reader, repository: str, is_set_up: bool
+) -> None:
+    name, query = f"mail-{repository}-{is_set_up}", f"?repository={repository}"
+    project = write_project(reader.folder / name, "my_package", "1.2.0")
+    machine = reader.machine(name, project, HUB_KEY=reader.key)
+    setup = [reader.block(f"/setup{query}", "mix, Laptop: Run once")] if is_set_up else []
+    revert, retire = _release_email(reader, repository, "1.2.0", "mix")
+    (publish, *_) = reader.lines(f"/help/docs{query}")
+    path = f"/api/repos/{repository}/packages/my_package/releases/1.2.0"
+
+    reader.paste(machine, *setup, publish.replace("publish docs", "publish"), retire)
+    release = reader.node.request("GET", path, key=reader.key).json()
+    assert release["retirement"]["reason"] == "invalid"
+    reader.paste(machine, revert)
+    assert reader.node.request("GET", path, key=reader.key).status == 404
+
+
+@pytest.mark.parametrize("repository", ["hexpm", "acme"])
+def test_a_release_without_mix_is_reverted_with_the_command_in_the_email(
+    reader: Reader, repository: str
+) -> None:
+    body = tarball("my_package", "1.3.0", rebar3_project("my_package", "1.3.0"))
+    reader.node.must_publish(body, reader.key, None if repository == "hexpm" else repository)
+    (revert,) = _release_email(reader, repository, "1.3.0", "")
+
+    reader.paste(reader.machine(f"curl-{repository}", reader.folder), revert)
+
+    path = f"/repos/{repository}/tarballs/my_package-1.3.0.tar"
+    assert reader.node.request("GET", path, key=reader.key).status == 404
+
+
+def test_a_new_member_installs_a_private_package_by_following_the_email(reader: Reader) -> None:
+    mail = text.render_email("member_added", {"organization": "acme"}, "").text
+    (link,) = [line for line in mail.splitlines() if line.startswith("/setup")]
+    person, key = Person(reader.node), reader.node.create_key("olaf", "repositories", name="mail")
+    person.sign_in("olaf", PASSWORD)
+    member = replace(reader, person=person, key=key)
+    dependency = re.search(r"{:my_package.*?}", "".join(member.shown(link)))[0]
+    project = member.project("member", f"[{dependency}]".replace("my_package", "ledger"))
+
+    machine = member.machine("member", project, HUB_KEY=key)
+    no_update_check = f"mix hex.repo set hexpm --url {reader.node.url}"
+    member.paste(
+        machine, no_update_check, member.block(link, "mix, Laptop: Run once"), "mix deps.get"
+    )
+
+    assert (project / "deps/ledger/mix.exs").exists()
 
 
 def test_the_forgejo_job_publishes_a_public_package(reader: Reader) -> None:

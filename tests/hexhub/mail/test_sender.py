@@ -42,7 +42,7 @@ async def test_a_publish_emails_the_owners_in_text_and_html(hub: TestHub, mailbo
     await hub.hub.sender.send_due()
     mailbox.messages.clear()
 
-    response = await mara.publish(tarball("acorn", "1.0.0", {"src/a.erl": b"-module(a).\n"}))
+    response = await mara.publish(tarball("acorn", "1.0.0", {"mix.exs": b""}))
     assert response.status == 201
     await hub.hub.sender.send_due()
 

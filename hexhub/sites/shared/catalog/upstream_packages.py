@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -71,6 +72,18 @@ def _tarball_path(release: Release) -> str:
 def is_cached(call: Call, release: Release) -> bool:
     mirror = call.hub.mirror
     return mirror is not None and mirror.cached.is_requested(_tarball_path(release))
+
+
+async def find_licenses(call: Call, known: KnownPackage, version: str) -> tuple[str, ...] | None:
+    """Return the licenses in a release's tarball, as rules read them. This downloads nothing."""
+    mirror, release = call.hub.mirror, known.releases.get(version)
+    if mirror is None or release is None:
+        return None
+    row = mirror.index.get(resource_path.tarball_path(known.name, version))
+    if release.licenses is None and row is not None:
+        with suppress(HubError):
+            return await mirror.licenses.read(row)
+    return release.licenses
 
 
 async def cache_tarball(call: Call, release: Release) -> bytes:

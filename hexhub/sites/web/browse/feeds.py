@@ -135,7 +135,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     rows = sorted(releases.all, key=lambda each: each.created_at, reverse=True)
     entries = [
         (
-            PublishedRelease(repository, name, each.version, each.publisher, each.created_at),
+            PublishedRelease(repository, name, each.version, each.known_publisher, each.created_at),
             found.meta.description or "",
         )
         for each in rows[:ENTRIES]

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp.web import StreamResponse
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import snippets
+from hexhub.domain.catalog import release_meta, snippets
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Release
+from hexhub.schema import PUBLIC, PackageMeta, Release
 from hexhub.sites.shared.catalog import (
     availability,
     git_releases,
@@ -122,6 +123,7 @@ async def render_page(
     tab = tab if tab in TABS else "readme"
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release, available)
+    values["meta"] = await _release_meta(call, found, release)
     indexed = call.hub.search.docs.indexed.get((repository, name))
     values["is_search_partial"] = indexed is not None and indexed.is_partial
     values["install"] = await git_releases.install_snippets(call, release, available)
@@ -137,6 +139,16 @@ async def render_page(
     values |= await TABS[tab](call, found, release, values)
     values["is_stored"] = found.ours or upstream_packages.is_cached(call, release)
     return pages.page("packages/package.html", **values | dict(more or {}))
+
+
+async def _release_meta(
+    call: Call, found: visibility.VisiblePackage, release: Release
+) -> PackageMeta:
+    if not found.ours:
+        return found.package.meta
+    return release.meta or await table_scans.read_in_thread(
+        call.hub.store, release_meta.of_release, found.package, release
+    )
 
 
 def _docs_link(call: Call, found: visibility.VisiblePackage, release: Release) -> str | None:

@@ -20,8 +20,17 @@ from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
 from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, AuditRecord, Owner, Package, Release, Requirement, User
-from hexhub.sites.shared.catalog import visibility
+from hexhub.schema import (
+    PUBLIC,
+    AuditRecord,
+    Owner,
+    Package,
+    PackageMeta,
+    Release,
+    Requirement,
+    User,
+)
+from hexhub.sites.shared.catalog import upstream_packages, visibility
 from hexhub.sites.shared.catalog.availability import Availability
 from hexhub.sites.shared.content import changelogs, readmes
 from hexhub.sites.shared.urls.package_links import LinkResolver
@@ -49,8 +58,12 @@ async def _readme(
     facts = _sidebar_context(call, found, release, of_version=values["by_version"])
     resolver = LinkResolver(call, call.viewer, release)
     facts["links"] = [
-        (label, url and await resolver.resolve(url)) for label, url in _links(found.package)
+        (label, url and await resolver.resolve(url)) for label, url in _links(values["meta"])
     ]
+    if found.known:  # after the README, which caches the tarball
+        facts["licenses"] = await upstream_packages.find_licenses(
+            call, found.known, release.version
+        )
     before = _diff_base(values["available"], release)
     return {"readme": readme.html if readme else None, "before": before, **facts}
 
@@ -239,9 +252,9 @@ def _has_page(view: View, call: Call, requirement: Requirement, theirs: Collecti
     )
 
 
-def _links(package: Package) -> Iterator[tuple[str, str | None]]:
+def _links(meta: PackageMeta) -> Iterator[tuple[str, str | None]]:
     """Yield (label, URL) pairs. The URL is None unless it uses HTTP or HTTPS."""
-    for label, address in package.meta.links.items():
+    for label, address in meta.links.items():
         try:
             safe = urlsplit(address).scheme in ("http", "https")
         except ValueError:
