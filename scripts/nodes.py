@@ -31,6 +31,8 @@ HOME = ROOT / "data"
 START_S = 60.0
 STOP_S = 35.0
 BANNER_S = 30.0
+DISCOVERY_S = 5.0
+"""How long a node on a network gets to discover other machines, before it counts as alone."""
 POLL_S = 0.02
 PROBE_S = 5.0
 JOIN_S = 300.0
@@ -109,7 +111,7 @@ def start(config: Config) -> int:
     try:
         running = _wait_until_live(process)
         if running is not None:
-            _wait_for_banner(process, running, log, before)
+            _wait_for_banner(config, process, running, log, before)
             if config.clustering_enabled and is_new and (config.data_dir / "first-run").exists():
                 _wait_for_formation(running, config.cluster_expect)
     except KeyboardInterrupt:
@@ -144,15 +146,17 @@ def _wait_until_live(process: subprocess.Popen[bytes]) -> RunningNode | None:
 
 
 def _wait_for_banner(
-    process: subprocess.Popen[bytes], running: RunningNode, log: Path, offset: int
+    config: Config, process: subprocess.Popen[bytes], running: RunningNode, log: Path, offset: int
 ) -> None:
     """A node is live before its tables are ready. Only then does it create the first-run link."""
     deadline = time.monotonic() + BANNER_S
+    discovered_at = time.monotonic() + (0 if config.on_loopback else DISCOVERY_S)
     while process.poll() is None and time.monotonic() < deadline:
         if any(line.startswith("HexHub ") for line in _read_log_from(log, offset)):
             _http_status(running, "/health/live")  # it responds after printing the last line
             return
-        if NEEDS_OPERATOR.match(_cluster(running).get("waits_for", "")):
+        wanted = _cluster(running).get("waits_for", "")
+        if NEEDS_OPERATOR.match(wanted) and time.monotonic() >= discovered_at:
             return
         time.sleep(POLL_S)
 

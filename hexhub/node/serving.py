@@ -59,6 +59,8 @@ ACCEPT_S = 0.005
 """Time for the event loop to hand an accepted connection to its server."""
 GOODBYE_S = 0.5
 SILENT_S = 1.0
+DISCOVERY_S = 5.0
+"""Advice to run a single node is premature until mDNS or DNS could have found other machines."""
 POLL_INTERVAL_S = 0.1
 POLLS_MAX = 10
 
@@ -343,7 +345,8 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
         async with _listening(frontend, public, operator), TaskRunner().running(frontend.tasks()):
             # A standalone node forms almost immediately, so delay the log message.
             ends = {formed, stopped}
-            done, _ = await asyncio.wait(ends, timeout=SILENT_S, return_when=FIRST_COMPLETED)
+            silent_s = SILENT_S if frontend.config.on_loopback else DISCOVERY_S
+            done, _ = await asyncio.wait(ends, timeout=silent_s, return_when=FIRST_COMPLETED)
             if not done:
                 frontend.log.info(
                     "waiting for other nodes", node=frontend.config.node_name, **_waiting_for(node)

@@ -83,6 +83,11 @@ members = [dict(name=name, reachable=True) for name in os.environ.get("FAKE_MEMB
 
 class Control(Health):
     def do_GET(self):
+        if self.path.startswith("/findings"):
+            problem = dict(check="storage", level="bad", members=[config.node_name], cause="")
+            problem |= dict(message="fails", fix="repair it", summary=False)
+            found = [problem] if "FAKE_PROBLEM" in os.environ else []
+            return self.say(200, dict(renewing=False, findings=found))
         self.say(200, dict(node=config.node_name, role="follower", quorum=True, members=members))
     def do_POST(self):
         asked = self.rfile.read(int(self.headers["Content-Length"])).decode()

@@ -143,6 +143,12 @@ def test_start_prints_the_first_run_link_of_a_node_that_is_live_before_it_is_rea
     assert (code, output.splitlines()[0]) == (0, "HexHub greets, with http://link")
 
 
+def test_start_prints_the_problems_of_a_node_that_runs(checkout):
+    code, output, _ = checkout.run("cluster.sh", "start", "--detach", FAKE_PROBLEM="1")
+    assert code == 0
+    assert output.endswith("Problem: storage: fails\n  Next step: repair it\n")
+
+
 def test_a_detached_node_starts_appears_in_status_and_stops(checkout: Checkout) -> None:
     code, output, _ = checkout.run("cluster.sh", "start", "--detach")
     data = checkout.root / "data" / "hex_hub1"
