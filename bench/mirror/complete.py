@@ -38,7 +38,7 @@ from hexhub.mirror.registry.list_poller import SHARED_FOR
 from tests.support import generated_upstream, listed_files
 from tests.support.generated_upstream import GeneratedUpstream
 
-PHASES = ("idle", "pages", "releases", "list", "restart")
+PHASES = ("idle", "pages", "releases", "list", "restart", "requests")
 PAGES = (
     *("/", "/packages", "/admin", "/admin/upstream", "/admin/cached-packages"),
     *("/admin/repositories", "/admin/storage", "/metrics"),
@@ -56,6 +56,7 @@ NEW_RELEASES = 20
 POLLS = ("names", "versions")
 STARTUP_CHECKS_S = 70
 """The integrity checks begin a minute after a start. They are not part of the idle cost."""
+WALKS_START_S = 90
 STUCK_S = 300
 FILL_SAMPLE_S = 0.05
 """The usual probes would add a tenth to the CPU time of the fill."""
@@ -227,6 +228,18 @@ class Run:
         phase.cpu_s = phase_monitor.cpu_s(self._node)
         self._record("restart: CPU seconds until complete and idle", phase.cpu_s, 10)
 
+    def request_every_file(self) -> None:
+        """Every package is then in use, so read-ahead walks from each."""
+        node, upstream = self._node, self._upstream
+        routes = {"/repo": node.get("/repo/public_key").decode(), "": upstream.public_key}
+        with self._phase("requests") as phase:
+            for prefix, key in routes.items():
+                if faults := listed_files.check(node.url + prefix, key).faults:
+                    sys.exit(f"the mirror lacks files: {faults[0]}")
+            time.sleep(WALKS_START_S)
+            wait_until_idle(node, 3)
+        self._record("every file requested: peak heap, MB", phase.heap / 1e6, 300, 0)
+
     def show(self) -> None:
         """Print the tables."""
         if self.pages:
@@ -267,6 +280,8 @@ def run_phases(run: Run, selected: Sequence[str], idle_s: float) -> None:
         run.restart()
         if "pages" in selected:
             run.request_pages("after a restart")
+    if "requests" in selected:
+        run.request_every_file()
 
 
 def main() -> None:
