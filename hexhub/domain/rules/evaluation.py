@@ -58,10 +58,21 @@ def _decide(
 ) -> Verdict:
     applicable = rules.applicable(name, version)
     exemptions = [each for each in applicable.exemptions if now < advisory_exemptions.expiry(each)]
-    if exemptions and package and release:
-        release = _without_exempted(exemptions, package, release)
-    found = _apply_automatic(applicable.automatic, package, release, now)
-    named = applicable.deny or applicable.grant or next(iter(exemptions), None)
+
+    def evaluate(lifted: Sequence[Rule]) -> Verdict:
+        left = (
+            _without_exempted(lifted, package, release)
+            if lifted and package and release
+            else release
+        )
+        return _apply_automatic(applicable.automatic, package, left, now)
+
+    found = evaluate(exemptions)
+    # Credit the newest exemption without which the release would be blocked.
+    needed = [] if found.refused else sorted(exemptions, key=lambda each: each.created_at)
+    while needed and not evaluate(needed[:-1]).refused:
+        needed.pop()
+    named = applicable.deny or (needed[-1] if needed else applicable.grant)
     if named and not found.refused:
         found = Verdict(named is applicable.deny, named, rule_names.describe_match(named.id))
     if found.rule is None or found.rule.reason is None:

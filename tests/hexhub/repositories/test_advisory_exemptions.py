@@ -138,3 +138,20 @@ async def test_an_exemption_that_has_no_effect_warns(scene, target):
     )
     await scene.run(f"rules allow {target}")
     assert "still overrides all other" in (await scene.run(exemption(scene, target))).err
+
+
+@pytest.mark.parametrize("target", ["acme/billing", "hexpm/jason"])
+async def test_an_exemption_is_credited_only_with_the_releases_that_it_unblocks(scene, target):
+    async def credit(id):
+        added = await scene.run(exemption(scene, target, id))
+        explained = await scene.run(f"rules explain {target} 1.0.0")
+        return f"allows {target} 1.0.0" in added.err, explained.out
+
+    is_credited, explanation = await credit("CVE-2026-7")
+    assert (is_credited, "No fix" in explanation) == (False, False)
+    await block(scene, target)
+    await put(scene.hub, record("EEF-2", target.removeprefix("hexpm/")))
+    assert not (await credit("CVE-2026-1"))[0]  # the other advisory still blocks the release
+    is_credited, explanation = await credit("EEF-2")
+    assert (is_credited, "EEF-2" in explanation) == (True, True)
+    assert await credit("GHSA-aaaa") == (False, explanation)  # an alias of an exempted advisory

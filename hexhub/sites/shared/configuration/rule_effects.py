@@ -9,7 +9,7 @@ from itertools import islice
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
-from hexhub.domain.catalog import registry
+from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
 from hexhub.domain.core import change_notices, cluster_version
 from hexhub.domain.core.change_notices import NoticeKind
@@ -66,8 +66,11 @@ async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
     for target in targets[:PACKAGES_MAX]:
         versions = await _selected_versions(hub, rule, target)
         blocked = await _blocked(hub, target, versions)
+        effective = {each for each in versions if _has_effect(rule, blocked, each)}
+        if rule.kind == DESPITE_ADVISORY:
+            effective = await _select_unblocked(hub, rule, target, effective)
         for version in versions:
-            if _has_effect(rule, blocked, version):
+            if version in effective:
                 match.matched.append(f"{target} {version}")
             elif _is_overridden(rule, blocked.get(version)):
                 overridden.append(f"{target} {version}")
@@ -295,6 +298,28 @@ async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:
         if verdict.refused:
             blocked[version] = verdict
     return blocked
+
+
+async def _select_unblocked(hub: Hub, rule: Rule, target: Target, allowed: set[str]) -> set[str]:
+    """Return the allowed versions that would be blocked without this advisory exemption."""
+    if rule.value not in await _advisory_ids(hub, target):
+        return set()
+    where, name = target.repository, target.name
+    if (mirror := hub.upstreams.mirror(where)) is None:
+        rules, now = hub.registry.filtered.rules.for_repository(where), hub.now()
+        verdicts = await table_scans.read_in_thread(
+            hub.store,
+            lambda view: {
+                each: hosted_verdicts.of_release(view, rules, where, name, each, now)
+                for each in allowed
+            },
+        )
+    else:
+        known, verdicts = await mirror.releases.cached_package(name), {}
+        for each in allowed:
+            verdicts[each] = (await mirror.verdicts.of_release(known, each, download=False)).verdict
+            await asyncio.sleep(0)
+    return {each for each, found in verdicts.items() if found.rule and found.rule.id == rule.id}
 
 
 def _has_effect(rule: Rule, blocked: Blocked, version: str) -> bool:
