@@ -80,27 +80,33 @@ async def generate_key(call: Call) -> StreamResponse:
     """Generate an API key and show it once, embedded in the snippets."""
     repository = _repository(call)
     release = await _gleam_release(call, repository)
+    owner = _ci_organization(call, repository)
     try:
-        created = await _create_key(call, repository)
+        created = await _create_key(call, repository, owner)
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="preset", resource="preset")
         return await _page(call, repository, release, errors=errors)
-    return await _page(call, repository, release, created)
+    return await _page(call, owner or repository, release, created)
 
 
-async def _create_key(call: Call, repository: str) -> GeneratedKey:
+def _ci_organization(call: Call, repository: str) -> str | None:
+    """Return the organization that owns a CI key, so that jobs keep working after this user leaves."""
+    choices = _administered(call, [repository, *other_organizations(call, repository)])
+    if form_text(call, "place") != "ci" or not choices:
+        return None
+    return chosen if (chosen := form_text(call, "organization")) in choices else choices[0]
+
+
+async def _create_key(call: Call, repository: str, owner: str | None) -> GeneratedKey:
     hub, preset = call.hub, form_text(call, "preset") or key_presets.FETCH
     secret, key = api_key_forms.idempotent_secret(call)
     if key is None:
         covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
-        organization = None if repository == PUBLIC or covers_all else repository
-        owner = f"user:{require_session(call)[0].username}"
-        if organization and form_text(call, "place") == "ci" and _administers(call, organization):
-            owner = f"org:{organization}"  # jobs must keep working after this user leaves
+        organization = owner or (None if repository == PUBLIC or covers_all else repository)
         key = await hub.store.transact(
             keys.create,
             call.origin,
-            owner,
+            f"org:{owner}" if owner else f"user:{require_session(call)[0].username}",
             f"setup {call.now:%Y-%m-%d %H:%M:%S}",
             api_key_forms.confirmed(
                 call, api_key_forms.preset_permissions(call, preset, organization)
@@ -112,9 +118,10 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
     return GeneratedKey(key.name, secret, preset, key.revoke_at, key.owner.startswith("user:"))
 
 
-def _administers(call: Call, organization: str) -> bool:
+def _administered(call: Call, repositories: list[str]) -> list[str]:
     with call.hub.store.view() as view:
-        return permissions.has_role(view, call.actor, organization, "admin")
+        names = (name for name in repositories if name != PUBLIC)
+        return [name for name in names if permissions.has_role(view, call.actor, name, "admin")]
 
 
 def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
@@ -195,7 +202,8 @@ async def _page(
     if repository not in (PUBLIC, *choices):
         choices.append(repository)
     entries = await git_releases.gleam_dependencies(call, release) if release else None
-    others = other_organizations(call, repository)
+    # An organization key reads only its own repository.
+    others = [] if created and not created.is_personal else other_organizations(call, repository)
     target = _with_key(setup_snippets.target_of(hub, repository, others), created)
     plain = setup_panels.plain_setup(target)
     return pages.page(
@@ -203,6 +211,7 @@ async def _page(
         status=422 if errors else 200,
         target=target,
         repositories=choices,
+        administered=_administered(call, [repository, *others]),
         more=len(found) > CHOICES_MAX,
         tools=setup_panels.TOOLS,
         places=setup_panels.PLACES,

@@ -189,3 +189,17 @@ async def test_the_setup_page_gives_ci_an_organization_key_or_calls_the_key_pers
         text = (await who.send(*SETUP, preset="fetch", place=place)).text
         assert key_in(node, text).owner == owner
         assert ("your personal key" in text) == owner.startswith("user:")
+
+
+async def test_setup_gives_ci_an_organization_key_among_several_organizations(node, browser):
+    await node("org", "create", "zenith", "--admin", "mara")
+    page = await browser.get("/setup")
+    assert re.findall(r'value="(\w+)"', select(page.text, "organization")) == ["acme", "zenith"]
+    for fields, owner, permissions in (
+        ({"place": "ci"}, "org:acme", "repository:acme"),
+        ({"place": "ci", "organization": "zenith"}, "org:zenith", "repository:zenith"),
+        ({"place": "laptop", "organization": "zenith"}, "user:mara", "repositories"),
+    ):
+        text = (await browser.send("/setup", "/setup/key", repository="", **fields)).text
+        assert (key_in(node, text).owner, granted(node, text)) == (owner, permissions)
+        assert ("read access to all your organizations" in text) == (owner == "user:mara")
