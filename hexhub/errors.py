@@ -57,8 +57,13 @@ class SsoRequired(Forbidden):
         super().__init__(f"This hub requires a recent SSO sign-in for the account {username}.")
         self.is_linked = is_linked
 
-    def describe(self, hub_url: str) -> str:
-        """Add the next step. A direct SSO sign-in could give an unlinked user a second account."""
+    def describe(self, hub_url: str | None) -> str:
+        """Add the next step. A direct SSO sign-in could give an unlinked user a second account.
+
+        `hub_url` is None if SSO is not configured.
+        """
+        if hub_url is None:
+            return f"{self} SSO is not configured: ask an administrator to run `hexhub sso exempt`"
         if self.is_linked:
             return f"{self} To restore access, sign in at {hub_url}/login/sso"
         return f"{self} To restore access, link the account at {hub_url}/dashboard/sso"

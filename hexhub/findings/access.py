@@ -52,13 +52,14 @@ def check_public_packages(rows: list[dict[str, Any]]) -> Iterator[Finding]:
 
 
 def check_administrators(rows: list[dict[str, Any]]) -> Iterator[Finding]:
-    """Report organizations, or the hub, whose administrators are all disabled or suspended."""
+    """Report organizations, or the hub, whose administrators are all suspended or blocked."""
     for row in rows:
         message = f"{row['name']} has no active administrator"
         give = f"hexhub org member add {row['name']} NAME --role admin"
         if row["hub"]:
             give = "hexhub user admin NAME"
-        yield Finding("administrators", "bad", message, f"hexhub user resume NAME, or {give}")
+        fix = f"hexhub user resume NAME (hexhub sso exempt NAME if SSO blocks it), or {give}"
+        yield Finding("administrators", "bad", message, fix)
 
 
 def check_hub_config(found: dict[str, Any] | None) -> Iterator[Finding]:

@@ -119,9 +119,12 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         if not rows:
             return None
         downloader = downloaders.identify(view, actor, repository)
-        if actor.user is not None and not actor.is_job:
-            end = sso_confirmation.deadline(view, actor.user.username)
-            ends.append(end.timestamp() if end else None)
+        owners = (actor, *(grant.owner for grant in actor.job))
+        names = {each.user.username for each in owners if each.user}
+        names |= {grant.creator.partition(":")[2] for grant in actor.job}
+        deadlines = (sso_confirmation.deadline(view, name) for name in names)
+        # A job that passed the check despite a block does not depend on that user.
+        ends += (each.timestamp() for each in deadlines if each and call.now < each)
     if actor.user is not None:
         rows.append(invalidation.row_slot(Membership, repository, actor.user.username))
     for grant in actor.job:

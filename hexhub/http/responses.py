@@ -82,7 +82,7 @@ def describe(call: Call, error: Exception) -> tuple[int, str | None]:
     """Like `status_of`, with a next step that depends on the hub's URL."""
     status, message = status_of(error)
     if isinstance(error, errors.SsoRequired):
-        message = error.describe(call.hub.url)
+        message = error.describe(call.hub.url if call.hub.auth.sso.settings else None)
         call.message = quoted_message(message)  # for a client that omits the body
     return status, message
 

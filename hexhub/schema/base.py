@@ -8,7 +8,7 @@ import msgspec
 
 from cluster import Schema
 
-schema = Schema(number=9)
+schema = Schema(number=10)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -68,6 +68,18 @@ class SsoExemption(Record, kw_only=True):
     created_at: datetime
 
 
+@schema.table("sso_blocks", key=("username",))
+class SsoBlock(Record, kw_only=True):
+    """Marks an account that the SSO requirement blocks (domain/sso/blocks.py)."""
+
+    username: str
+    since: datetime
+    confirmed_at: datetime | None = None
+    """The account's last confirmation before the block."""
+    lasting_at: datetime | None = None
+    """From then on, a looser requirement does not end the block."""
+
+
 @schema.table("sso_reminders", key=("username",))
 class SsoReminder(Record, kw_only=True):
     """The last confirmation deadline about which a user was emailed."""

@@ -147,10 +147,15 @@ async def _is_scraper(call: Call) -> bool:
 
     Passwords are ignored, because a reverse proxy may forward the scraper's proxy password. The
     leader is not consulted, so that a partitioned node still serves its metrics.
+    Raises SsoRequired if the metrics need a key.
     """
     try:
         return _is_admin_reader(await auth.repository_actor(call))
-    except (Unauthenticated, SsoRequired):
+    except Unauthenticated:
+        return False
+    except SsoRequired:
+        if call.hub.access_settings.metrics == "token":
+            raise
         return False
 
 

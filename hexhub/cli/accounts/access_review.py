@@ -23,11 +23,18 @@ HEADINGS = {
 }
 
 
+def format_block(account: dict[str, Any]) -> str:
+    """Describe an account's SSO block, if any. A node before 0.11.0 reports none."""
+    since = account.get("blocked_since")
+    return f"blocked since {since[:10]}" if since else ""
+
+
 def format_report(report: dict[str, Any]) -> str:
     """The output of `hexhub user access`."""
     role = ", hub administrator" if report["admin"] else ""
-    parts = [f"{report['username']}: {report['state']}{role}"]
-    if report["state"] != "active":
+    state = (report["state"] == "active" and format_block(report)) or report["state"]
+    parts = [f"{report['username']}: {state}{role}"]
+    if state != "active":
         remaining = " The grants below still work." if report["grants"] else ""
         parts.append(f"Roles and personal keys give no access.{remaining}")
     for section, (title, fields) in SECTIONS.items():

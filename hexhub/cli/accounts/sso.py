@@ -235,12 +235,18 @@ def _format_requirement(status: Any) -> Iterator[str]:
         yield f"Problem: {problem}."
     if accounts := status.get("unconfirmed_accounts"):
         title = "Accounts that need" if is_on else "Accounts that `sso require` would block without"
+        if not is_on and any(row["is_blocked"] for row in accounts):
+            title = "Accounts that need, or with `sso require` would need,"
         rows = [
             (row["name"], _format_block(row), row["reason"], ", ".join(row["keys"]))
             for row in accounts
         ]
         yield f"{title} an SSO sign-in:\n" + format_table(
             rows, ("USER", "BLOCKED", "REASON", "KEYS")
+        )
+    if stopped := [(row["name"], row["reason"]) for row in status.get("stopped_publishers", ())]:
+        yield "Trusted publishers that a block stops:\n" + format_table(
+            stopped, ("PUBLISHER", "REASON")
         )
     if exempt := [(row["name"], row["reason"]) for row in status.get("exempt_accounts", ())]:
         yield "Accounts exempt from the SSO requirement:\n" + format_table(
@@ -251,7 +257,8 @@ def _format_requirement(status: Any) -> Iterator[str]:
 def _format_block(account: Any) -> str:
     if account["blocked_at"] is None:
         return "no"
-    return "yes" if account["is_blocked"] else f"from {_format_time(account['blocked_at'])}"
+    state = "blocked since" if account["is_blocked"] else "from"
+    return f"{state} {_format_time(account['blocked_at'])}"
 
 
 ACCOUNT_LISTS = {

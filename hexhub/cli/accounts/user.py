@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli.accounts.access_review import format_report
+from hexhub.cli.accounts.access_review import format_block, format_report
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
@@ -74,7 +74,7 @@ def user_list(options: Options, without_2fa: bool, as_json: bool) -> None:
             row["username"],
             row["email"] or "",
             "admin" if row["admin"] else "",
-            "disabled" if row["disabled"] else "",
+            "disabled" if row["disabled"] else format_block(row),
         )
         for row in value
     ]

@@ -12,6 +12,7 @@ from hexhub.domain.accounts import (
     organizations,
     pending_members,
     permissions,
+    sso_confirmation,
     users,
 )
 from hexhub.domain.core import mail_queue, validation
@@ -33,6 +34,14 @@ def pending(view: View, organization: str, now: datetime) -> list[Invitation]:
 
 
 def is_valid(view: View, row: Invitation, now: datetime) -> bool:
+    """Whether an invitation can be accepted now. It waits while SSO blocks its sender."""
+    kind, _, name = row.invited_by.partition(":")
+    sender = view.get(User, name) if kind == "user" else None
+    has_access = sender is None or sso_confirmation.has_access(view, sender, now)
+    return has_access and _is_open(view, row, now)
+
+
+def _is_open(view: View, row: Invitation, now: datetime) -> bool:
     """Whether an invitation has not expired, and its sender could still send it.
 
     Offboarding deletes invitations. This check also covers a demoted sender, a revoked key, and a
@@ -78,7 +87,7 @@ def invite(
     if known is not None and memberships.manual_role(tx, found.name, known.username) is not None:
         raise Invalid({"email": "already belongs to a member"})
     for row in list(tx.scan(Invitation, found.name)):
-        if not is_valid(tx, row, now):
+        if not _is_open(tx, row, now):
             tx.delete(row)
     existing = list(tx.scan(Invitation, found.name))
     if len(existing) >= INVITATIONS_MAX and all(row.address != address for row in existing):

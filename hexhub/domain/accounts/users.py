@@ -16,6 +16,7 @@ from hexhub.domain.accounts import (
     offboarding,
     pending_members,
     sessions,
+    sso_confirmation,
 )
 from hexhub.domain.accounts.effective_credentials import KEYS
 from hexhub.domain.accounts.memberships import HUB
@@ -285,7 +286,9 @@ def is_valid_link(view: View, link: Link, now: datetime) -> bool:
     """
     kind, _, name = link.created_by.partition(":")
     issuer = view.get(User, name) if kind == "user" else None
-    permitted = kind != "user" or (issuer is not None and issuer.admin and not issuer.disabled)
+    permitted = kind != "user" or (
+        issuer is not None and issuer.admin and sso_confirmation.has_access(view, issuer, now)
+    )
     return permitted and link.expires_at > now
 
 

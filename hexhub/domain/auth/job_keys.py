@@ -21,6 +21,7 @@ from hexhub.domain.accounts import (
     grants,
     job_publishers,
     permissions,
+    sso_confirmation,
 )
 from hexhub.domain.core.actors import Actor
 from hexhub.schema import PUBLIC, Key, Membership, Organization, Owner, Permission, Publisher, User
@@ -58,10 +59,10 @@ def reference(row: Publisher) -> str:
 
 
 def permissions_of(
-    view: View, row: Publisher, event: tuple[str, str] | None
+    view: View, row: Publisher, event: tuple[str, str] | None, now: datetime
 ) -> tuple[Permission, ...]:
     """The permissions that a publisher currently gives a job with this restricted event, if any."""
-    names = (name for name in row.fetches if fetch_problem(view, row, name) is None)
+    names = (name for name in row.fetches if fetch_problem(view, row, name, now) is None)
     fetches = (Permission(domain="repository", resource=name) for name in names)
     if event_problem(row, event):
         return tuple(fetches)
@@ -91,7 +92,7 @@ def event_problem(row: Publisher, event: tuple[str, str] | None) -> str | None:
     )
 
 
-def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:
+def fetch_problem(view: View, row: Publisher, repository: str, now: datetime | None) -> str | None:
     """Why a publisher's jobs may not fetch from a repository that it names; None if they may."""
     # Earlier releases accepted a publisher without checking the key that added it.
     key = grants.key_used(view, row.created_by, row.created_at)
@@ -104,12 +105,15 @@ def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:
     user = view.get(User, name)
     privileged = row.privileged or (key and permissions.allows(Actor(key=key), "hub"))
     is_member = view.get(Membership, repository, name) is not None
-    if user and not user.disabled and (is_member or (privileged and user.admin)):
-        return None
+    if user and (is_member or (privileged and user.admin)):
+        if sso_confirmation.has_access(view, user, now):
+            return None
+        if not user.disabled:
+            return f"its creator {name} {_describe_block(view, name, now)}"
     return f"its creator no longer has access to {repository}"
 
 
-def owner_problem(view: View, row: Publisher) -> str | None:
+def owner_problem(view: View, row: Publisher, now: datetime) -> str | None:
     """Why the account that a publisher acts for cannot publish the package; None if it can."""
     if row.repository != PUBLIC:
         return None
@@ -120,9 +124,17 @@ def owner_problem(view: View, row: Publisher) -> str | None:
     if owner is None or (owner.level != "full" and view.get(Organization, name) is None):
         return f"{name}, who added this publisher, is no longer a full owner: add it again"
     user = view.get(User, name)
-    if user is not None and user.disabled:
+    if user is None or sso_confirmation.has_access(view, user, now):
+        return None
+    if user.disabled:
         return f"{name}, who added this publisher, is suspended: another owner must add it again"
-    return None
+    return f"{name}, who added this publisher, {_describe_block(view, name, now)}"
+
+
+def _describe_block(view: View, username: str, now: datetime | None) -> str:
+    return (
+        f"has been {sso_confirmation.describe_block(view, username, now)} and must sign in with SSO"
+    )
 
 
 def delete_publishers(tx: Transaction, rows: Sequence[Publisher], now: datetime) -> None:

@@ -28,7 +28,7 @@ def of_key(view: View, rows: list[Key], now: datetime) -> Actor | None:
             continue
         if key.provenance is None:
             return _confirmed(view, owner, now)
-        job += _job_grants(view, owner, key)
+        job += _job_grants(view, owner, key, now)
     if not job:
         return None
     return replace(job[0].owner, job=tuple(job), creators=tuple(grant.creator for grant in job))
@@ -69,18 +69,20 @@ def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | Non
     return Actor(user=user, key=key, creators=creators) if user and not user.disabled else None
 
 
-def _job_grants(view: View, owner: Actor, key: Key) -> list[JobGrant]:
+def _job_grants(view: View, owner: Actor, key: Key, now: datetime) -> list[JobGrant]:
     issued, event = set(key.permissions), key.restricted_event
     return [
         JobGrant(
             row.repository,
             row.package,
             row.id,
-            tuple(each for each in job_keys.permissions_of(view, row, event) if each in issued),
+            tuple(
+                each for each in job_keys.permissions_of(view, row, event, now) if each in issued
+            ),
             grants.creator(view, row.created_by, row.created_at),
             owner,
             job_keys.event_problem(row, event),
         )
         for row in job_publishers.publishers_of(view, key)
-        if job_keys.owner_problem(view, row) is None
+        if job_keys.owner_problem(view, row, now) is None
     ]

@@ -208,6 +208,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.SpentToken: (AFTER_EXPIRY,),
     # SSO and SCIM
     s.Identity: (BY_USERS, OF_USER),
+    s.SsoBlock: (ONE_PER_USER, OF_USER),
     s.SsoExemption: (BY_ADMINISTRATORS, OF_USER),
     s.SsoReminder: (ONE_PER_USER, OF_USER),
     s.UserGroups: (AtMost(3, per=s.User), OF_USER),

@@ -47,6 +47,7 @@ class NoticeKind(Enum):
     SELF_DEMOTION = auto()
     SIMILAR_KEY = auto()
     SSO_LOCKOUT = auto()
+    SSO_READMISSION = auto()
     TOO_FEW_APPROVERS = auto()
     UNMANAGED_ITEM = auto()
     WITHHELD_PACKAGE = auto()
@@ -58,6 +59,7 @@ LOCKOUTS = (
     NoticeKind.LAST_PUBLISHER,
     NoticeKind.SELF_DEMOTION,
     NoticeKind.SSO_LOCKOUT,
+    NoticeKind.SSO_READMISSION,
 )
 
 

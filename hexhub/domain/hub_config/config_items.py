@@ -319,9 +319,12 @@ def _lost_access(view: View, name: Name) -> bool:
 
 
 def lost_fetch_access(view: View, row: PublisherRow) -> bool:
-    """Whether a publisher's access to a repository has ended with that of its creator."""
-    row = publishers.with_current_owner(view, row)
-    return any(job_keys.fetch_problem(view, row, each) for each in row.fetches)
+    """Whether a publisher's access to a repository has ended with that of its creator.
+
+    An SSO block does not count, because an apply would then add the publisher again and lift it.
+    """
+    row = publishers.with_current_owner(view, row, None)
+    return any(job_keys.fetch_problem(view, row, each, None) for each in row.fetches)
 
 
 def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:

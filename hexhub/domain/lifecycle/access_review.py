@@ -17,6 +17,7 @@ from hexhub.domain.accounts import (
     invitations,
     organizations,
     orphaned_packages,
+    sso_confirmation,
     users,
 )
 from hexhub.domain.accounts.grant_kinds import Entry
@@ -66,6 +67,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
     return {
         "username": name,
         "state": "deleted" if user is None else "disabled" if user.disabled else "active",
+        "blocked_since": sso_confirmation.blocked_since(view, name, now),
         "admin": user is not None and user.admin,
         "organizations": [_membership(view, row) for row in members],
         "packages": list(_packages(view, name, members)),
@@ -174,36 +176,54 @@ def concerns(view: View, now: datetime) -> list[Concern]:
     for entry in _active(view, grant_kinds.entries(view, now), now):
         grant, row = entry.grant, entry.row
         if isinstance(row, Publisher):
-            row = publishers.with_current_owner(view, row)
+            row = publishers.with_current_owner(view, row, now)
             grant = grants.from_publisher(view, row)
-            reason = _publisher_problem(view, row, grant)
+            reason = _publisher_problem(view, row, grant, now)
         elif isinstance(row, Key) and grant.organization:
             role = key_permissions.role_to_grant(grant.organization, row.permissions)
-            reason = _creator_problem(view, grant, role)
+            reason = _creator_problem(view, grant, role, now)
         else:
-            reason = _creator_problem(view, grant, "admin")
+            reason = _creator_problem(view, grant, "admin", now)
         if reason:
             found.append(Concern(grant, reason))
     return found
 
 
-def _publisher_problem(view: View, row: Publisher, grant: Grant) -> str | None:
-    if row.acts_for and (problem := job_keys.owner_problem(view, row)):
+def list_stopped_publishers(view: View, now: datetime) -> list[Concern]:
+    """Return the trusted publishers that lack access, and whose creator or owner SSO blocks."""
+    found = []
+    for stored in view.scan(Publisher):
+        row = publishers.with_current_owner(view, stored, now)
+        names = (each.partition(":")[2] for each in (row.created_by, row.acts_for))
+        is_blocked = any(sso_confirmation.blocked_since(view, name, now) for name in names if name)
+        if is_blocked and (problem := _access_problem(view, row, now)):
+            found.append(Concern(grants.from_publisher(view, row), problem))
+    return found
+
+
+def _access_problem(view: View, row: Publisher, now: datetime) -> str | None:
+    if row.acts_for and (problem := job_keys.owner_problem(view, row, now)):
         return f"cannot publish: {problem}"
     for repository in row.fetches:
-        if problem := job_keys.fetch_problem(view, row, repository):
+        if problem := job_keys.fetch_problem(view, row, repository, now):
             return f"cannot fetch from {repository}: {problem}"
+    return None
+
+
+def _publisher_problem(view: View, row: Publisher, grant: Grant, now: datetime) -> str | None:
+    if problem := _access_problem(view, row, now):
+        return problem
     kind, _, name = grant.created_by.partition(":")
     owner = view.get(Owner, row.repository, row.package, name)
     is_owner = owner is not None and owner.level == "full"
     if not grant.organization:
         user = view.get(User, name)
-        if kind != "user" or (is_owner and user is not None and not user.disabled):
+        if kind != "user" or (is_owner and user and sso_confirmation.has_access(view, user, now)):
             return None
-    return _creator_problem(view, grant, "read" if is_owner else "admin")
+    return _creator_problem(view, grant, "read" if is_owner else "admin", now)
 
 
-def _creator_problem(view: View, grant: Grant, role: str) -> str | None:
+def _creator_problem(view: View, grant: Grant, role: str, now: datetime) -> str | None:
     if grant.created_by == "operator":
         return None
     kind, _, name = grant.created_by.partition(":")
@@ -214,6 +234,8 @@ def _creator_problem(view: View, grant: Grant, role: str) -> str | None:
         state = "was deleted"
     elif user.disabled:
         state = "is suspended or disabled"
+    elif block := sso_confirmation.describe_block(view, name, now):
+        state = f"has been {block} by the SSO requirement"
     elif user.admin or organizations.role_includes(held, role):
         return None
     elif not grant.organization:

@@ -9,7 +9,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants, organizations
+from hexhub.domain.accounts import grants, organizations, sso_confirmation
 from hexhub.domain.auth import job_keys
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import advisories, owners, packages, publishing_rules, quotas
@@ -220,24 +220,24 @@ def _drop_publishers(
     """Remove the publishers that do not follow, and fetch access that has already ended."""
     dropped = []
     for stored in publishers.of_package(tx, package.repository, package.name):
-        row, label = publishers.with_current_owner(tx, stored), stored.about or stored.issuer
-        if job_keys.owner_problem(tx, row) or not _may_follow(tx, row, target):
+        row, label = publishers.with_current_owner(tx, stored, now), stored.about or stored.issuer
+        if job_keys.owner_problem(tx, row, now) or not _may_follow(tx, row, target, now):
             publishers.remove(tx, origin, row.repository, row.package, row.id, now)
             dropped.append(f"publisher {label}")
-        elif ended := [each for each in row.fetches if job_keys.fetch_problem(tx, row, each)]:
+        elif ended := [each for each in row.fetches if job_keys.fetch_problem(tx, row, each, now)]:
             fetches = tuple(each for each in row.fetches if each not in ended)
             tx.put(replace(stored, fetches=fetches))
             dropped += [f"access of publisher {label} to {each}" for each in ended]
     return dropped
 
 
-def _may_follow(view: View, row: Publisher, target: str) -> bool:
+def _may_follow(view: View, row: Publisher, target: str, now: datetime) -> bool:
     """Whether a publisher's creator may give its jobs access to the whole target."""
     creator = grants.creator(view, row.created_by, row.created_at)
     if target == PUBLIC or row.acts_for == f"org:{target}" or creator == "operator":
         return True
     user = view.get(User, creator.partition(":")[2])
-    if user is None or user.disabled:
+    if user is None or not sso_confirmation.has_access(view, user, now):
         return False
     is_member = organizations.role_of(view, target, user.username) is not None
     return is_member or (row.privileged and user.admin)

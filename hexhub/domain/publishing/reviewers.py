@@ -117,7 +117,7 @@ def find_ci_shortages(view: View, repository: str, package: str = "") -> list[Ci
     authors: dict[tuple[str, str, str, str | None], set[str]] = {}
     for row in (row for prefix in prefixes for row in view.scan(Publisher, *prefix)):
         if ":" not in row.package:  # a project has no releases
-            owner = publishers.with_current_owner(view, row).acts_for
+            owner = publishers.with_current_owner(view, row, None).acts_for
             behind = Actor(creators=(grants.creator(view, row.created_by, row.created_at), owner))
             key = (row.repository, row.package, row.issuer, row.about)
             authors.setdefault(key, set()).update(behind.accountable)

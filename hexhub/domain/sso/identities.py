@@ -17,6 +17,7 @@ from hexhub.domain.accounts import sessions, sso_confirmation, users
 from hexhub.domain.core import audit, cluster_version, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import (
+    blocks,
     group_roles,
     managed_accounts,
     providers,
@@ -95,6 +96,7 @@ def link(
         signed_in_at=now,
     )
     tx.put(row)
+    blocks.end(tx, username)
     _mark_sso_use(tx, username)
     providers.register(tx, issuer)
     if pending := tx.get(PendingSignUp, row.id):
@@ -125,6 +127,7 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
     if row is None:
         raise NotFound(f"{username} is not linked to a provider")
     tx.delete(row)
+    blocks.begin(tx, username, now)
     _mark_sso_use(tx, username)
     uses_scim = next(tx.scan(ScimUser), None) is not None
     for account in list(tx.find(ScimAccount, "user", username)):
@@ -233,6 +236,7 @@ def record_sign_in(
     row = find(tx, issuer, subject)
     if row is None:
         return False
+    blocks.end(tx, row.username)
     row = rechecks.reset(tx, row, now)
     tx.put(
         msgspec.structs.replace(

@@ -12,11 +12,12 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import sessions, suspension
+from hexhub.domain.accounts import sessions, sso_confirmation, suspension
 from hexhub.domain.core import encryption, mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations import copied_hubs
+from hexhub.domain.sso import blocks
 from hexhub.schema import Identity, RecheckFailure
 
 RETRY_AFTER = timedelta(minutes=5)
@@ -90,6 +91,8 @@ def confirm(tx: Transaction, checked: Identity, now: datetime) -> bool:
     row = _unchanged(tx, checked)
     if row is not None:
         tx.put(replace(row, checked_at=now, failure=None))
+        if not sso_confirmation.is_lasting(tx, row.username, now):
+            blocks.end(tx, row.username)
     return row is not None
 
 

@@ -17,13 +17,10 @@ NOTICE_MAX = timedelta(days=7)
 
 def find_due(view: View, now: datetime) -> list[str]:
     """Name the users to remind. This reads every account, so call it on a thread."""
-    users = view.scan(User) if sso_confirmation.duration(view) else ()
-    return [
-        user.username
-        for user in users
-        if _unannounced_deadline(view, user.username, now)
-        and requirement.has_credentials(view, user, now)
-    ]
+    if sso_confirmation.duration(view) is None:
+        return []
+    due = (user for user in view.scan(User) if _unannounced_deadline(view, user.username, now))
+    return requirement.select_affected(view, due, now)
 
 
 def _unannounced_deadline(view: View, username: str, now: datetime) -> datetime | None:

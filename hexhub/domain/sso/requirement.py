@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
 import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import effective_credentials, sessions, sso_confirmation, users
-from hexhub.domain.accounts.sso_confirmation import DURATION, FIRST_PERIOD, FirstPeriod
+from hexhub.domain.accounts.sso_confirmation import (
+    CHANGES,
+    DURATION,
+    FIRST_PERIOD,
+    NEVER,
+    Change,
+    FirstPeriod,
+)
 from hexhub.domain.core import audit, change_notices, cluster_version, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.core.typed_names import abbreviate
+from hexhub.domain.sso import blocks
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.durations import parse_duration
-from hexhub.schema import Setting, SsoExemption, User
+from hexhub.schema import Publisher, Setting, SsoExemption, User
 
 OFF = "off"
 RELEASE = "0.10.0"
 HOUR = timedelta(hours=1)
 HOURS_MAX = 365 * 24
 NAMES_SHOWN = 10
+NAMES_PER_NOTICE = 100
+CHANGES_MAX = 100
 
 
 def parse(text: str) -> timedelta | None:
@@ -47,6 +57,10 @@ def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: dateti
     tx.mark_revocation()
     if duration == (before := sso_confirmation.duration(tx)):
         return
+    _record_change(tx, before, Change(now, duration))
+    if before is not None and (duration is None or duration > before):
+        change_notices.add(tx, Lookup(NoticeKind.SSO_READMISSION, _find_readmitted, (now, before)))
+        change_notices.add(tx, Lookup(NoticeKind.REMAINING_SUSPENSION, _find_lasting, (now,)))
     if duration is None:
         tx.delete(Setting(name=DURATION, value=b""))
     else:
@@ -63,11 +77,20 @@ def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: dateti
     audit.record(tx, origin, "sso.require", {"duration": format_duration(duration)}, now)
 
 
+def _record_change(tx: Transaction, before: timedelta | None, change: Change) -> None:
+    # An earlier member's changes would be missing from the list.
+    if cluster_version.all_members_run(tx, blocks.RELEASE):
+        first = sso_confirmation.first_period(tx)
+        earlier = sso_confirmation.changes(tx) or ([Change(first.start, before)] if first else [])
+        tx.put(Setting(name=CHANGES, value=msgspec.json.encode([*earlier[-CHANGES_MAX:], change])))
+
+
 def exempt(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
     """Exempt an account, or reserve its name until it is created. Raises Invalid, MemberTooOld."""
     validation.check({"username": validation.username(username)})
     cluster_version.require(tx, RELEASE, "SSO exemptions")
     tx.mark_revocation()  # so that replicas accept the account's next request
+    blocks.end(tx, username)
     if tx.get(SsoExemption, username) is None:
         tx.put(SsoExemption(username=username, created_at=now))
         audit.record(tx, origin, "sso.exempt", {"username": username}, now, user=username)
@@ -84,6 +107,7 @@ def remove_exemption(tx: Transaction, origin: Origin, username: str, now: dateti
         raise NotFound(f"{username} is not exempt from the SSO requirement")
     tx.mark_revocation()
     tx.delete(row)
+    blocks.begin(tx, username, now)
     audit.record(tx, origin, "sso.unexempt", {"username": username}, now, user=username)
     warn_of_blocked(tx, now, username)
 
@@ -94,14 +118,20 @@ def personal_keys(view: View, username: str, now: datetime) -> list[str]:
     return sorted(key.name for key in keys if key.provenance is None)
 
 
-def has_credentials(view: View, user: User, now: datetime) -> bool:
-    """Whether a block would affect the user. SCIM creates many accounts that are never used."""
-    owner = f"user:{user.username}"
-    return not user.disabled and (
-        user.password_hash is not None
-        or any(sessions.live(view, owner, now))
-        or any(effective_credentials.active_keys(view, owner, now))
-    )
+def select_affected(view: View, accounts: Iterable[User], now: datetime) -> list[str]:
+    """Name the users whom a block affects. SCIM creates many accounts that are never used."""
+    creators = {row.created_by for row in view.scan(Publisher)}
+    return [
+        user.username
+        for user in accounts
+        if not user.disabled
+        and (
+            user.password_hash is not None
+            or (owner := f"user:{user.username}") in creators
+            or any(sessions.live(view, owner, now))
+            or any(effective_credentials.active_keys(view, owner, now))
+        )
+    ]
 
 
 def warn_of_blocked(tx: Transaction, now: datetime, *username: str) -> None:
@@ -111,16 +141,41 @@ def warn_of_blocked(tx: Transaction, now: datetime, *username: str) -> None:
 
 
 def _find_blocked(view: View, now: datetime, *username: str) -> Iterator[ChangeNotice]:
-    names = [
-        user.username
-        for user in view.scan(User, *username)
-        if sso_confirmation.is_blocked(view, user.username, now)
-        and has_credentials(view, user, now)
-    ]
-    if names:
+    accounts = view.scan(User, *username)
+    blocked = (user for user in accounts if sso_confirmation.is_blocked(view, user.username, now))
+    if names := select_affected(view, blocked, now):
         yield ChangeNotice(
             NoticeKind.SSO_LOCKOUT,
             "With this change, these accounts are blocked until they sign in with SSO: "
             f"{abbreviate(names, NAMES_SHOWN)}.",
             "To list their keys, run: hexhub sso status",
+        )
+
+
+def _find_readmitted(view: View, now: datetime, before: timedelta) -> Iterator[ChangeNotice]:
+    """Name every account, because no command can list them afterward."""
+    readmitted = (
+        user
+        for user in view.scan(User)
+        if (sso_confirmation.deadline_under(view, user.username, before) or NEVER) <= now
+        and not sso_confirmation.is_blocked(view, user.username, now)
+    )
+    names = select_affected(view, readmitted, now)
+    for at in range(0, len(names), NAMES_PER_NOTICE):
+        yield ChangeNotice(
+            NoticeKind.SSO_READMISSION,
+            "With this change, these blocked accounts regain access without an SSO sign-in: "
+            f"{', '.join(names[at : at + NAMES_PER_NOTICE])}.",
+            "For each user who has left, run: hexhub user suspend NAME",
+        )
+
+
+def _find_lasting(view: View, now: datetime) -> Iterator[ChangeNotice]:
+    lasting = (u for u in view.scan(User) if sso_confirmation.is_lasting(view, u.username, now))
+    if names := select_affected(view, lasting, now):
+        yield ChangeNotice(
+            NoticeKind.REMAINING_SUSPENSION,
+            f"These accounts stay blocked until they sign in with SSO: {abbreviate(names, NAMES_SHOWN)}.",
+            "To readmit one without SSO, run: hexhub sso exempt NAME",
+            "note",
         )

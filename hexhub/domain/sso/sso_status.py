@@ -22,7 +22,7 @@ from hexhub.domain.sso import (
     unattributed_groups,
 )
 from hexhub.domain.sso.rechecks import awaits_takeover
-from hexhub.domain.sso.requirement import OFF, format_duration, has_credentials, personal_keys
+from hexhub.domain.sso.requirement import OFF, format_duration, personal_keys, select_affected
 from hexhub.schema import Identity, ScimAccount, ScimUser, SsoExemption, User, UserGroups
 
 
@@ -65,6 +65,7 @@ class Status:
     """Active accounts whose access neither SCIM, a re-check nor the SSO requirement would end."""
     exempt_accounts: list[Entry] = field(default_factory=list)
     unconfirmed_accounts: list[UnconfirmedAccount] = field(default_factory=list)
+    stopped_publishers: list[Entry] = field(default_factory=list)
     requirement: str = OFF
     first_period_ended: bool = False
     requirement_problem: str | None = None
@@ -93,6 +94,7 @@ def status(
     covered = {each.name for each in unchecked}
     if has_scim_token:
         covered.update(exact, by_address)
+    covered.update(name for name in unrenewed if sso_confirmation.is_blocked(view, name, now))
     unmanaged = () if sso_confirmation.duration(view) else unrenewed.keys() - covered
     return replace(
         _requirement_status(view, unrenewed, now),
@@ -142,12 +144,18 @@ def _unrenewed(view: View, unchecked: list[Entry] | None) -> Iterator[tuple[str,
 
 def _requirement_status(view: View, unrenewed: dict[str, str], now: datetime) -> Status:
     duration, unconfirmed = sso_confirmation.duration(view), []
-    for user in view.scan(User) if duration or unrenewed else ():
-        is_blocked = sso_confirmation.is_blocked(view, name := user.username, now)
-        if (is_blocked or name in unrenewed) and has_credentials(view, user, now):
-            reason = unrenewed.get(name, "its re-check is overdue")
-            keys, deadline = personal_keys(view, name, now), sso_confirmation.deadline(view, name)
-            unconfirmed.append(UnconfirmedAccount(name, reason, keys, deadline, is_blocked))
+    listed = (
+        user
+        for user in view.scan(User)
+        if user.username in unrenewed or sso_confirmation.is_blocked(view, user.username, now)
+    )
+    for name in select_affected(view, listed, now):
+        reason = unrenewed.get(name, "its re-check is overdue")
+        if sso_confirmation.is_lasting(view, name, now):
+            reason = "lasting block: needs an SSO sign-in or an exemption"
+        since = sso_confirmation.blocked_since(view, name, now)
+        keys, deadline = personal_keys(view, name, now), sso_confirmation.deadline(view, name)
+        unconfirmed.append(UnconfirmedAccount(name, reason, keys, since or deadline, bool(since)))
     exempt = [
         Entry(
             row.username,
@@ -177,6 +185,7 @@ def _describe_outage(view: View, now: datetime) -> str | None:
         if row.failure
         and not row.failure.isolated_count
         and sso_confirmation.is_blocked(view, row.username, now)
+        and not sso_confirmation.is_lasting(view, row.username, now)
         and sso_confirmation.current_link(view, row.username)
         and _is_active(view, row.username)
     )

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials, permissions
+from hexhub.domain.accounts import effective_credentials, permissions, sso_confirmation
 from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import owners, publishing_rules
@@ -215,13 +215,13 @@ def exchange(
     matches: list[Publisher] = []
     problems: list[str] = []
     for stored in sorted(named, key=lambda row: row.created_at):
-        row = with_current_owner(tx, stored)
+        row = with_current_owner(tx, stored, now)
         expected = ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
         why = ci_claims.mismatch_reason(issuer.kind, expected, claims) or job_keys.owner_problem(
-            tx, row
+            tx, row, now
         )
         if why is None and only is not None and only.domain == "repository":
-            why = job_keys.fetch_problem(tx, row, only.resource or "")
+            why = job_keys.fetch_problem(tx, row, only.resource or "", now)
         elif why is None and only is not None:
             why = job_keys.event_problem(row, event)
         if why is None:
@@ -351,7 +351,7 @@ def _key(
 ) -> Key:
     """The key row for the matching publishers of one owner."""
     event = ci_claims.restricted_event(issuer.kind, claims)
-    granted = (each for row in rows for each in job_keys.permissions_of(view, row, event))
+    granted = (each for row in rows for each in job_keys.permissions_of(view, row, event, now))
     source = provenance(issuer, claims)
     return Key(
         lookup=job_keys.row_lookup(secret_hash[:32], position),
@@ -444,14 +444,18 @@ def _owner(view: View, repository: str, package: str) -> str:
     return f"user:{full[0].username}"
 
 
-def with_current_owner(view: View, row: Publisher) -> Publisher:
+def with_current_owner(view: View, row: Publisher, now: datetime | None) -> Publisher:
     """Return a trusted publisher with `acts_for` set to the current owner, without saving it.
 
     The owner changes when the public package is created or transferred.
     """
     kind, _, name = row.acts_for.partition(":")
     owner = None
-    if kind == "user" and (user := view.get(User, name)) and not user.disabled:
+    if (
+        kind == "user"
+        and (user := view.get(User, name))
+        and sso_confirmation.has_access(view, user, now)
+    ):
         owner = _owner_behind(view, Actor(user=user), row.package)
     elif not kind and view.get(Package, row.repository, row.package) is not None:
         with suppress(Invalid):  # the package has no full owner

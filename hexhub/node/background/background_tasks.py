@@ -40,6 +40,7 @@ from hexhub.tasks import (
     pending_revocations,
     replaced_archives,
     retention,
+    sso_blocks,
     sso_group_roles,
     sso_reminders,
     table_integrity,
@@ -91,6 +92,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.sender.cleanup_task()
     yield outbound_tasks.rechecks_task(hub)
     yield sso_group_roles.task(store, hub.auth.sso, now)
+    yield sso_blocks.task(store, now)
     yield sso_reminders.task(store, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(

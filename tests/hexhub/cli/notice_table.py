@@ -127,6 +127,10 @@ async def end_first_sso_period(via):
     via.hub.clock.advance(2 * 3600)
 
 
+async def require_sso(via):
+    await via.socket("sso require 30d")
+
+
 async def enlarge_core(via):
     await via.hub.hub.store.transact(
         lambda tx: tx.put(replace(tx.get(Release, "acme", "core", "1.0.0"), size=1 << 20))
@@ -358,6 +362,18 @@ ROWS = [
             *files({"sso": {"require": "30d"}}, plan=True),
         ],
         given=[end_first_sso_period],
+    ),
+    Row(
+        Kind.SSO_READMISSION,
+        "warning: With this change, these blocked accounts regain access without an SSO sign-in: "
+        "olaf. For each user who has left, run: hexhub user suspend NAME",
+        [
+            run("sso require off"),
+            ("admin_api", "POST /sso/require", {"duration": "off"}),
+            ("confirmed_form", "/admin/sso/require", {"duration": "off"}),
+            *files({"sso": {"require": "off"}}, plan=True),
+        ],
+        given=[end_first_sso_period, require_sso],
     ),
     Row(
         Kind.LAST_PUBLISHER,

@@ -66,5 +66,8 @@ def test_doctor_suggests_commands_to_restore_an_administrator() -> None:
     rows = [{"name": "this hub", "hub": True}, {"name": "acme", "hub": False}]
     hub, acme = check_administrators(rows)
     assert (hub.level, acme.level) == ("bad", "bad")
-    assert hub.fix == "hexhub user resume NAME, or hexhub user admin NAME"
+    assert (
+        hub.fix
+        == "hexhub user resume NAME (hexhub sso exempt NAME if SSO blocks it), or hexhub user admin NAME"
+    )
     assert acme.fix.endswith("hexhub org member add acme NAME --role admin")

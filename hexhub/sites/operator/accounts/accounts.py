@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Literal
 
 from cluster import View
@@ -87,14 +88,21 @@ async def create_user(
 
 
 @routes.get("/users", allow=READ)
-@Spec(returns=[(USER, "{two_factor: bool}")], query={"after": str | None}, paginated=True)
+@Spec(
+    returns=[(USER, "{two_factor: bool, blocked_since: time|null}")],
+    query={"after": str | None},
+    paginated=True,
+)
 async def list_users(call: Call) -> object:
     """Every account."""
-    return await table_page(call, User, _listed_user)
+    return await table_page(call, User, partial(_listed_user, now=call.now))
 
 
-def _listed_user(view: View, user: User) -> dict[str, object]:
-    return _user(user) | {"two_factor": two_factor.enabled(view, user.username) is not None}
+def _listed_user(view: View, user: User, now: datetime) -> dict[str, object]:
+    return _user(user) | {
+        "two_factor": two_factor.enabled(view, user.username) is not None,
+        "blocked_since": sso_confirmation.blocked_since(view, user.username, now),
+    }
 
 
 @routes.post("/users/{name}/password", allow=WRITE)
@@ -160,6 +168,7 @@ async def resume_user(call: Call) -> object:
         accounts.resume, operator_origin(call), call.path["name"], call.now
     )
     if isinstance(user, User):
+        _warn_of_block(call, user.username, "this account")
         return {"user": _user(user)}
     # Released programs read `user`.
     blank = User(username=user.username, created_at=user.deleted_at, updated_at=user.deleted_at)
@@ -235,14 +244,20 @@ async def create_key(
         call.now,
     )
     await key_warnings.warn_of_missing_dependencies(hub, key)
+    if user:
+        _warn_of_block(call, owner.partition(":")[2], "this key")
     with hub.store.view() as view:
-        if user and sso_confirmation.is_blocked(view, who := owner.partition(":")[2], call.now):
+        return {"key": _key(view, key), "secret": secret, "warnings": []}
+
+
+def _warn_of_block(call: Call, username: str, subject: str) -> None:
+    with call.hub.store.view() as view:
+        if sso_confirmation.is_blocked(view, username, call.now):
             change_notices.warn(
                 NoticeKind.SSO_LOCKOUT,
-                f"The SSO requirement blocks this key until {who} signs in with SSO. "
-                f"For a bot, run: hexhub sso exempt {who}",
+                f"The SSO requirement blocks {subject} until {username} signs in with SSO. "
+                f"For a bot, or if SSO is unavailable, run: hexhub sso exempt {username}",
             )
-        return {"key": _key(view, key), "secret": secret, "warnings": []}
 
 
 def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
@@ -378,7 +393,7 @@ def _organization(view: View, row: Organization) -> dict[str, object]:
 @Spec(returns="[{name: str, hub: bool}]", paginated=True)
 async def without_administrators(hub: Hub) -> object:
     """List the organizations, and the hub itself, that have no active administrator."""
-    found = await missing_administrators.find(hub.store)
+    found = await missing_administrators.find(hub.store, hub.now())
     return [{"name": name, "hub": name == HUB} for name in found]
 
 

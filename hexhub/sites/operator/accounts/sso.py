@@ -27,6 +27,7 @@ from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import sso_requirement, sso_status
+from hexhub.tasks import sso_blocks
 from hexhub.tasks.sso_group_roles import (
     BATCH_SIZE,
     NEXT,
@@ -64,6 +65,7 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     unmanaged_accounts: [{name: str, reason: str}], exempt_accounts: [{name: str, reason: str}],
     unconfirmed_accounts: [{name: str, reason: str, keys: [str], blocked_at: time|null,
     is_blocked: bool}], requirement: str, requirement_problem: str|null, first_period_ended: bool,
+    stopped_publishers: [{name: str, reason: str}],
     suspended_deleted_accounts: [{name: str, reason: str}]}"""
 )
 async def status(hub: Hub) -> object:
@@ -79,6 +81,7 @@ async def require(call: Call, *, duration: str) -> object:
     `enforced_from` is the end of the first period, while it lasts.
     """
     wanted = sso_requirement.parse(call.hub, duration)
+    await sso_blocks.record(call.hub.store, call.now)  # the task may not have run since an upgrade
     await call.hub.store.transact(requirement.put, operator_origin(call), wanted, call.now)
     with call.hub.store.view() as view:
         first = sso_confirmation.first_period(view)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hexhub.derived import table_scans
+from hexhub.domain.lifecycle.access_review import list_stopped_publishers
 from hexhub.domain.sso import requirement, sso_status
-from hexhub.domain.sso.sso_status import Status
+from hexhub.domain.sso.sso_status import Entry, Status
 from hexhub.hub import Hub
 from hexhub.sites.shared.accounts import sso_requirement
 
@@ -18,7 +19,12 @@ async def load(hub: Hub) -> Status:
     """
     status = await _read(hub)
     problem = sso_requirement.find_problem(hub, requirement.parse(status.requirement))
-    return replace(status, requirement_problem=problem or status.requirement_problem)
+    stopped = await table_scans.read_in_thread(hub.store, list_stopped_publishers, hub.now())
+    return replace(
+        status,
+        requirement_problem=problem or status.requirement_problem,
+        stopped_publishers=[Entry(each.grant.name, each.reason) for each in stopped],
+    )
 
 
 async def _read(hub: Hub) -> Status:

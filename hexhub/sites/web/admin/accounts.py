@@ -6,7 +6,14 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.accounts import emails, organizations, suspension, two_factor, users
+from hexhub.domain.accounts import (
+    emails,
+    organizations,
+    sso_confirmation,
+    suspension,
+    two_factor,
+    users,
+)
 from hexhub.domain.core import suspension_state
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import deleted_accounts
@@ -51,6 +58,10 @@ def _render_users(
             found = [user for user in found if not two_factor.enabled(view, user.username)]
         part, pager = pipeline.paged(call, found)
         enrolled = {user.username for user in part if two_factor.enabled(view, user.username)}
+        blocks = {
+            user.username: sso_confirmation.describe_block(view, user.username, call.now)
+            for user in part
+        }
         # Such a suspension has no effect without SSO.
         deleted = deleted_accounts.list_suspended(view) if call.hub.auth.sso.settings else []
         in_use = {
@@ -63,6 +74,7 @@ def _render_users(
         deleted_shown=pipeline.PER_PAGE,
         source_labels=suspension_state.labels,
         in_use=in_use,
+        blocks=blocks,
         enrolled=enrolled,
         only_unenrolled=only_unenrolled,
         errors=errors,

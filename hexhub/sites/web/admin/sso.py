@@ -24,6 +24,7 @@ from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize
+from hexhub.tasks import sso_blocks
 from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
 
 routes = Routes(pipeline.administration)
@@ -155,6 +156,7 @@ async def set_requirement(call: Call) -> StreamResponse:
     except Invalid as error:
         errors = form_errors.field_messages(error.errors)
         return _page(call, status=422, gaps=await sso_status.load(call.hub), errors=errors)
+    await sso_blocks.record(call.hub.store, call.now)  # the task may not have run since an upgrade
     await lockouts.transact(call, requirement.put, call.origin, duration, call.now)
     return pages.redirect(ADDRESS)
 

@@ -82,7 +82,7 @@ async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
     def state():
         with hub.hub.store.view() as view:
             (row,) = view.scan(Publisher)
-            return row.id, job_keys.fetch_problem(view, row, "forest") is None
+            return row.id, job_keys.fetch_problem(view, row, "forest", None) is None
 
     assert (await apply(olaf, file)).status == 200
     await operate(hub, suspension.suspend, "olaf")

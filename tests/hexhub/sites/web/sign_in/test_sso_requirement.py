@@ -121,7 +121,9 @@ async def test_a_blocked_session_cannot_replace_its_link_or_test_a_sign_in(node,
 
 
 @pytest.mark.parametrize("is_expired", [False, True])
-async def test_a_replaced_providers_link_confirms_nothing(node, directory, key, is_expired):
+async def test_a_replaced_providers_link_lasts_only_its_remaining_time(
+    node, directory, key, is_expired
+):
     await block(node)
     await directory.link("mara", "subject")
     async with provider.providing() as new:
@@ -130,7 +132,9 @@ async def test_a_replaced_providers_link_confirms_nothing(node, directory, key, 
         if is_expired:
             node.hub.clock.advance(8 * DAY)
             assert (await directory.link("mara", "new")).status == 422
-        assert "mara" in (await node("sso", "move", "--new-provider")).err
+        assert (await node("sso", "move", "--new-provider")).err == ""
+        assert await works(key) != is_expired
+        node.hub.clock.advance(8 * DAY)
         assert not await works(key)
         await directory.link("mara", "new")
         assert await works(key)
