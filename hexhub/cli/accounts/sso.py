@@ -191,6 +191,8 @@ def require(options: Options, duration: str, as_json: bool) -> None:
 
     An account's keys, sessions and password work only if a sign-in or re-check confirmed its SSO
     link within DURATION (1h to 365d, or off). `hexhub sso status` previews the effect.
+
+    A looser setting names the accounts that it readmits, and ends no lasting block.
     """
     value = options.request("POST", "/sso/require", body={"duration": duration})
     text = _describe_requirement(value["requirement"])
@@ -219,7 +221,10 @@ def _format_time(text: str) -> str:
 @click.pass_obj
 @explain_unknown_route("0.10.0")
 def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None:
-    """Exempt an account, such as a bot, from the SSO requirement."""
+    """Exempt an account, such as a bot, from the SSO requirement.
+
+    This also ends a lasting block.
+    """
     value = options.request("POST", "/sso/exempt", body={"username": username, "remove": remove})
     state = "is no longer" if remove else "is"
     show(value, as_json, f"{value['username']} {state} exempt from the SSO requirement")
