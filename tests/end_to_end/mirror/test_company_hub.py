@@ -61,8 +61,9 @@ def test_builds_work_during_the_fill_and_in_an_outage_after_the_cutoff(
                 list(upstream.releases("lib20"))[-1],
             )
 
-        for rule in company_hub.RULES:  # the lists also name the releases that they block
-            nodes[0].command("rules", "remove", " ".join(rule))
+        # The lists also name the releases that the rules block.
+        for rule in ("license deny AGPL-*", "advisory", "cooldown"):
+            nodes[0].command("rules", "remove", rule)
         for node in nodes:
             report = listed_files.check(f"{node.url}/repo", key)
             assert (report.faults, report.files) == ([], upstream.stats()["files"])
