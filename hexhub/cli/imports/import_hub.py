@@ -95,8 +95,10 @@ def hub(
     """Import a repository from another Hex server.
 
     Names, versions, checksums and retirements are verified with the key that --public-key or
-    --fingerprint specifies. Owners are imported if a local account has the same username. A HexHub
-    that mirrors an upstream serves its own packages, merged with the upstream's, at URL/repo.
+    --fingerprint specifies. Owners are imported if a local account has the same username.
+
+    Private packages of another HexHub require --organization and --key-file. A HexHub that mirrors
+    an upstream serves its public packages, merged with the upstream's, at URL/repo.
 
     The import waits for a rate limit. Existing releases are skipped, so rerunning it resumes.
     Exit codes: 7 signature verification failed, 10 partial success.
