@@ -26,6 +26,7 @@ from hexhub.mirror.client.settings import Site
 from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.schema import CachedFile
+from hexhub.snippets.setup_script import NEWEST_HEX, NEWEST_REBAR3
 
 OLD_LISTS = ("hex-1.x.csv", "rebar3-1.x.csv")
 NEW_LISTS = ("hex.csv", "rebar.csv")
@@ -198,9 +199,10 @@ class Installers:
         return found
 
     async def selectable(self, *, with_newest: bool = False) -> dict[str, set[str]]:
-        """Return the builds for the Elixir and OTP versions in use, or the newest for every version.
+        """Return the builds for the Elixir and OTP versions in use.
 
-        Each path has its listed SHA-512 checksums. This sends no request. Raises Unavailable.
+        `with_newest` adds the newest and the last tested ones for every version. Each path has its
+        listed SHA-512 checksums. This sends no request. Raises Unavailable.
         """
         cached = [row async for rows in self._index.batches("installs/") for row in rows]
         used = (row.path for row in cached if self._usage.includes(row))
@@ -210,7 +212,10 @@ class Installers:
             listed = self._index.get_any(f"installs/{name}")
             rows = _rows(await self._files.read(listed)) if listed else []
             files = [_file(name, row) for row in rows]
-            wanted = set(_select(name, rows) if with_newest else ())
+            # The setup script names these versions if a newer client fails.
+            known = NEWEST_HEX if name.startswith("hex") else NEWEST_REBAR3
+            fallback = [row for row in rows if row[0] == known]
+            wanted = set(_select(name, rows) + _select(name, fallback) if with_newest else ())
             for build in builds:
                 if _list_of(build) == name:
                     wanted.update(_select(name, rows, build), [build[0]])

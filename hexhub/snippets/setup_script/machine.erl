@@ -5,11 +5,16 @@ variables(Dir) ->
      {"HEX_API_URL", ?HUB "/api"}, {"HEX_CDN", ?HUB "/repo"}
      | [{"HEX_CACERTS_PATH", File} || File <- [path(Dir, "cacerts.pem")], filelib:is_regular(File)]].
 
-shell_environment(Dir) ->
+%% `mix local.hex` reads it. As in select.script, the user's own value takes precedence.
+builds_variable(#{has_upstream := HasUpstream}) ->
+    [{"HEX_BUILDS_URL", ?HUB} || HasUpstream, os:getenv("HEX_BUILDS_URL", "") == ""].
+
+shell_environment(Dir, #{has_upstream := HasUpstream}) ->
     native(["# Selects this profile for every project. HEX_API_KEY belongs to the previous HEX_API_URL.\n",
             [["[ \"${HEX_API_URL:-}\" = ", quote(Url), " ] || "] || Url <- api_urls()], "unset HEX_API_KEY\n"
             "unset " ?STRAY_VARIABLES "\n",
             [["export ", Name, "=", quote(Value), "\n"] || {Name, Value} <- variables(Dir)],
+            [["[ -n \"${HEX_BUILDS_URL:-}\" ] || export HEX_BUILDS_URL=", quote(?HUB), "\n"] || HasUpstream],
             ["erl -noshell -noinput -eval 'D = os:getenv(\"HEX_HOME\"), file:script(D ++ \"/cacerts.script\", "
              "[{list_to_atom(\"Dir\"), D}]), halt()' >/dev/null 2>&1 || true\n" || filelib:is_regular(path(Dir, "cacerts.script"))],
             "command -v rebar3 >/dev/null || export PATH=\"$PATH:$HEX_HOME/bin\"\n"]).
@@ -29,8 +34,8 @@ require_clean_job_environment() ->
     [fail("~ts would override the profile in later steps. Remove it from the job's environment.", [Name])
      || os:getenv("GITHUB_ENV", "") /= "", Name <- stray_variables()].
 
-select_for_machine(Dir, Options) ->
-    Lines = native([[Name, "=", Value, "\n"] || {Name, Value} <- variables(Dir)]),
+select_for_machine(Dir, Profile, Options) ->
+    Lines = native([[Name, "=", Value, "\n"] || {Name, Value} <- variables(Dir) ++ builds_variable(Profile)]),
     [check(file:write_file(File, Lines, [append]), File)
      || is_map_key("--machine", Options), [_ | _] = File <- [os:getenv("GITHUB_ENV", "")]],
     print("To use the profile in every project, run this in each shell:~n~n  . ~ts~n",

@@ -136,7 +136,7 @@ setup(Arguments, Dir, Options) ->
         {unchecked, Reason} -> warn("The profile was saved, but no fetch was checked: ~ts.", [Reason]);
         {failed, Failure} -> fail("The profile was saved, but the setup is incomplete. ~ts", [Failure])
     end,
-    is_laptop(Dir, Options) orelse select_for_machine(Dir, Options).
+    is_laptop(Dir, Options) orelse select_for_machine(Dir, New, Options).
 
 is_laptop(Dir, Options) ->
     Dir == default_directory() andalso not is_map_key("--machine", Options).

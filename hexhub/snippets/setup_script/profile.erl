@@ -76,7 +76,7 @@ write_profile(Dir, Old, New) ->
     Rebar3 = path(Dir, ?REBAR3_CONFIG "rebar.config"),
     filelib:is_regular(Rebar3) orelse write(Rebar3, "%% Your rebar3 settings for this hub only.\n"),
     [write(path(Dir, Name ++ ".hub"), "Identifies the hub to selectors.\n") || Dir /= default_directory(), Name <- hub_names()],
-    write(path(Dir, "env.sh"), shell_environment(Dir)),
+    write(path(Dir, "env.sh"), shell_environment(Dir, New)),
     [write(path(Dir, Name), embedded(Name)) || Name <- ["select.script", "select.exs"]],
     [write(path(Other, Name), read(path(Dir, Name))) || Other <- other_directories(Dir, New), Name <- ?ENTRY_POINTS].
 

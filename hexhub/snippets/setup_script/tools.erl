@@ -49,7 +49,7 @@ run_build(Dir, Program, Arguments) ->
             Variables = [{"HUB_KEY", Key /= nil andalso binary_to_list(Key)},
                          {"GIT_CONFIG_KEY_" ++ Count, "include.path"}, {"GIT_CONFIG_VALUE_" ++ Count, Settings},
                          {"GIT_CONFIG_COUNT", integer_to_list(list_to_integer("0" ++ Count) + 1)}],
-            Result = execute(Program, Arguments, Dir, reading_key(Arguments, Profile) ++ Variables),
+            Result = execute(Program, Arguments, Dir, reading_key(Arguments, Profile) ++ builds_variable(Profile) ++ Variables),
             Fetched = Tool == "mix" andalso Arguments -- ["deps.get", "deps.update"] /= Arguments,
             Result == 0 andalso Fetched andalso install_downloads(Installer, Dir, Variables),
             warn_about_stale_repositories(Tool, Key),

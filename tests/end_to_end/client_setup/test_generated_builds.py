@@ -112,9 +112,9 @@ def test_a_workflow_passes_twice_with_its_cache(lab, tmp_path, workflow, selecto
 
 
 FETCH, COMPILE = "RUN mix deps.get --only $MIX_ENV\n", "RUN mix deps.compile\n"
+INSTALL = "RUN mix local.hex --force && mix local.rebar --force\n"
 PHOENIX = f"""\
-RUN mix local.hex --force && mix local.rebar --force
-ENV MIX_ENV=prod
+{INSTALL}ENV MIX_ENV=prod
 COPY mix.exs mix.lock ./
 {FETCH}RUN mkdir config
 COPY config/config.exs config/$MIX_ENV.exs config/
@@ -129,7 +129,8 @@ RUN mix release
 def build_release(lab, name, dockerfile, source):
     """Return the release's configuration, and the value that a dependency compiled in."""
     image, secret = empty_machine(lab, name), lab.folder / "hub_key"
-    image.environment["HEX_BUILDS_URL"] = lab.node.url
+    if INSTALL in dockerfile:  # the hub stands in for hex.pm
+        image.environment["HEX_BUILDS_URL"] = lab.node.url
     secret.write_text(lab.key)
     copy = rf'RUN to="$PWD"; cd {source}; cp -r \1 "$to/\2"'
     for step in setup_page.docker_steps(re.sub(r"COPY (.*) (\S+)", copy, dockerfile), secret):
@@ -160,8 +161,10 @@ def test_a_phoenix_image_has_the_same_configuration_as_without_the_hub(tmp_path)
         (plain / "config/config.exs").write_text(imports)
         for project in (source, plain):
             (project / "mix.lock").write_text("%{}\n")
-        edited = PHOENIX.replace(FETCH, "").replace(
-            COMPILE, f"{lab.block('mix, Docker')}\n{COMPILE}"
+        edited = (
+            PHOENIX.replace(INSTALL, "")
+            .replace(FETCH, "")
+            .replace(COMPILE, f"{lab.block('mix, Docker')}\n{COMPILE}")
         )
 
         with_hub = build_release(lab, "edited", edited, source)

@@ -207,7 +207,8 @@ def _docker(target: Target, tool: str) -> Step:
         f"{tool}-docker",
         "Fetch dependencies",
         "Add this after copying the project and lock files, and any config/ directory.",
-        "In Phoenix's Dockerfile, delete RUN mix deps.get, and add this before RUN mix deps.compile."
+        "In Phoenix's Dockerfile, delete the steps with mix local.hex and mix deps.get, "
+        "and add this before RUN mix deps.compile."
         if tool == "mix"
         else "",
         _key_note(target, "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
