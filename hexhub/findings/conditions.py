@@ -28,6 +28,7 @@ class Cause(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     impact: Impact | None = None
     explains: frozenset[str] = frozenset()
     is_hub_wide: bool = False
+    is_outage: bool = False
 
 
 CAUSES = msgspec.toml.decode(
@@ -62,6 +63,7 @@ class Condition:
     name: str
     findings: list[Finding] = field(default_factory=list)
     consequences: list[Condition] = field(default_factory=list)
+    outage_effect: str = ""
 
     @property
     def id(self) -> str:
@@ -74,7 +76,8 @@ class Condition:
 
     @property
     def effect(self) -> str:
-        return CAUSES[self.cause].effect
+        cause = CAUSES[self.cause]
+        return self.outage_effect if cause.is_outage and self.outage_effect else cause.effect
 
     @property
     def manual_path(self) -> str:
@@ -108,9 +111,11 @@ class Condition:
 def group(findings: Iterable[Finding]) -> list[Condition]:
     """Return one condition for each cause, the most urgent first."""
     found: dict[tuple[str, str], Condition] = {}
-    for each in by_severity(sorted(findings, key=lambda each: each.is_summary)):
+    findings = sorted(findings, key=lambda each: each.is_summary)
+    effect = next(filter(None, (each.outage_effect for each in findings)), "")
+    for each in by_severity(findings):
         key = _identify(each)
-        found.setdefault(key, Condition(*key)).findings.append(each)
+        found.setdefault(key, Condition(*key, outage_effect=effect)).findings.append(each)
     roots: list[Condition] = []
     for condition in sorted(found.values(), key=lambda each: list(CAUSES).index(each.cause)):
         root = next((each for each in roots if each.explains(condition)), None)

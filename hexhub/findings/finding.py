@@ -33,6 +33,8 @@ class Finding:
     """`KEY` or `KEY:NAME` in `causes.toml`, if the ID does not imply it. Since 0.9.0."""
     is_summary: bool = False
     """Whether another finding of its cause usually has a better next step."""
+    outage_effect: str = ""
+    """Replaces the effect of the causes that have `is_outage`. Since 0.11.0."""
 
     @property
     def check(self) -> str:
@@ -64,6 +66,7 @@ class Finding:
             "checked_at": self.checked_at,
             "cause": self.cause,
             "summary": self.is_summary,
+            "outage_effect": self.outage_effect,
         }
 
     @classmethod
@@ -81,6 +84,7 @@ class Finding:
             checked_at=value["checked_at"] and datetime.fromisoformat(value["checked_at"]),
             cause=value.get("cause", ""),
             is_summary=value.get("summary", False),
+            outage_effect=value.get("outage_effect", ""),
         )
 
 

@@ -103,16 +103,29 @@ def check_read_ahead(suspension: dict[str, Any]) -> Iterator[Finding]:
 
 def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:
     """Report a complete mirror that stays incomplete. A fill that advances is no finding."""
-    about, message = "complete mirror", status["summary"]
+    about, message, effect = "complete mirror", status["summary"], _describe_outage(status)
     if status["is_degraded"]:
         fix = (
             "run hexhub mirror complete exceptions, and fix each cause or deny the release"
             if status["failed"] and not status["reason"]
             else "fix that cause, then run hexhub mirror complete status --wait"
         )
-        yield Finding(about, "note", message, fix)
+        yield Finding(about, "note", message, fix, outage_effect=effect)
     elif status["state"] != "off":
-        yield Finding(about, "ok", message)
+        yield Finding(about, "ok", message, outage_effect=effect)
+
+
+def _describe_outage(status: dict[str, Any]) -> str:
+    """State what the complete mirror serves without its upstream."""
+    if not status["stored"]:
+        return ""
+    as_of, files = str(status["complete_at"] or "")[:16].replace("T", " "), status["files"]
+    share = "all" if status["stored"] == files else f"{status['stored']:,} of the"
+    return (
+        f"The complete mirror serves {share} {files:,} files that the upstream listed"
+        + (f", and was complete as of {as_of} UTC." if as_of else ".")
+        + " Newer releases, and documentation that is not cached, are unavailable."
+    )
 
 
 def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:

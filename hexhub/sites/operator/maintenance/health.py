@@ -38,7 +38,7 @@ async def run_check(call: Call) -> object:
     scope=Scope.NODE_STATE,
     returns="""{node: str, renewing: bool, findings: [{check: str, level: str, members: [str],
     message: str, fix: str, upgrade_action: str|null, unchecked: bool, local: bool,
-    checked_at: time|null, cause: str, summary: bool}]}""",
+    checked_at: time|null, cause: str, summary: bool, outage_effect: str}]}""",
 )
 async def list_findings(call: Call, *, renew: Query[bool]) -> object:
     """List the stored results of this node's checks, and the other members' problems and notes.
