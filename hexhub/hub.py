@@ -397,6 +397,7 @@ class Hub:
 
     def backup_source(self) -> Source:
         """Return the inputs for a backup of this hub."""
+        fill = self.mirror.offline_fill if self.mirror else None
         return Source(
             node=self.node,
             storage=self.storage,
@@ -405,6 +406,7 @@ class Hub:
             clock=self.clock,
             access=self._describe_access,
             longest_retention=self.settings.longest_retention,
+            prepare=fill.update if fill and fill.is_offline else None,
         )
 
     def _describe_access(self) -> dict[str, str]:

@@ -19,6 +19,7 @@ from hexhub.mirror.cache.fetch_coordinator import PeerHandlers
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
+from hexhub.mirror.cache.offline_fill import OfflineFill
 from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.cache.usage import Usage
@@ -83,6 +84,7 @@ def build_mirror(
         upstream.name,
         trust.accepts,
         lambda: upstream.settings.offline,
+        hides_unrequested=lambda: upstream.settings.hides_unrequested,
         on_change=on_change,
     )
     totals = CacheTotals(index)
@@ -155,6 +157,7 @@ def build_mirror(
         verdicts=verdicts,
         search=UpstreamSearch(upstream, cache, files, names),
         offline=OfflineRegistry(upstream, index, files, names, totals),
+        offline_fill=OfflineFill(upstream, index, totals),
         installers=installers,
         builds=builds,
         elixir_docs=ElixirDocs(index, cache, files),

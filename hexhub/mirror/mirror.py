@@ -31,6 +31,7 @@ from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
+from hexhub.mirror.cache.offline_fill import OfflineFill
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.cache.quota import Quota
 from hexhub.mirror.cache.signature_failures import SignatureFailures
@@ -120,6 +121,7 @@ class Mirror:
     verdicts: UpstreamVerdicts
     search: UpstreamSearch
     offline: OfflineRegistry
+    offline_fill: OfflineFill
     installers: Installers
     builds: Builds
     elixir_docs: ElixirDocs
@@ -348,6 +350,8 @@ class Mirror:
         await self.transparent_use.save()
         if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()
+            if self.coordinator.is_refresher():
+                await self.offline_fill.update()
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""

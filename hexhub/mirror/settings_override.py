@@ -88,6 +88,7 @@ class SettingsOverride:
             complete=complete,
             offline=self.offline or new.paused,
             paused=new.paused and not self.offline,
+            is_pause_set=new.paused,
             is_timeout_set=configured.is_timeout_set or new.timeout is not None,
             **overrides,
         )
@@ -105,6 +106,7 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
         settings,
         **{field: getattr(source, field) for field, _ in _FIELDS.values()},
         is_timeout_set=source.is_timeout_set,
+        is_pause_set=source.is_pause_set,
         polling=source.polling,
         read_ahead=source.read_ahead,
         complete=source.complete and settings.name == PUBLIC,

@@ -121,7 +121,7 @@ class MergedRepository:
         blocked = {**verdicts.blocked, **dict.fromkeys(verdicts.unchecked, LICENSE_UNAVAILABLE)}
         if offered is None:
             return blocked
-        cached = mirror.cached.tarballs(known.name)
+        cached = mirror.cached.servable_tarballs(known.name)
         for version in known.releases.keys() - offered:
             if version in cached:
                 blocked.setdefault(version, DEPENDENCY_NOT_CACHED)

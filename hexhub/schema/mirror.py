@@ -65,7 +65,8 @@ class CachedFile(Record, kw_only=True):
     row can undo a request. Only 0.9.0 reads and sets `is_first_copy`.
     `is_fill` marks an unrequested file that only the complete mirror needs. The transaction that
     records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
-    `is_transferred` marks a file from a complete mirror's export, whose import is no request.
+    `is_transferred` marks a file from a complete mirror's export, whose import is no request. With
+    `read_ahead_at`, it replaces `is_fill` while the hub is offline.
     """
 
     path: str

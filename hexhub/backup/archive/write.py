@@ -8,7 +8,7 @@ import os
 import secrets
 import tarfile
 import zlib
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -71,6 +71,8 @@ class Source:
     """Returns the current access settings, which a reload can change."""
     longest_retention: Callable[[Collection[str]], int]
     """Returns the highest HEXHUB_BACKUP_KEEP of the named voters."""
+    prepare: Callable[[], Awaitable[None]] | None = None
+    """Finishes the pending changes that decide which objects a backup has."""
 
     def now(self) -> datetime:
         """The current time."""
@@ -105,6 +107,8 @@ async def stream(
     intact copy.
     """
     source.require_member()  # before the snapshot, which a suspended node may be unable to take
+    if source.prepare is not None and not tables_only:
+        await source.prepare()
     writer = _Writer()
     lost = await _find_detached_objects(source) if tables_only else []
     wanted: set[bytes] = set()

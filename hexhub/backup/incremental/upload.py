@@ -67,6 +67,8 @@ class Uploader:
         progress: Progress,
     ) -> tuple[str, manifest.Manifest]:
         """Create a backup, and return its name and manifest."""
+        if source.prepare is not None:
+            await source.prepare()
         spool = await asyncio.to_thread(Spool, self._folder)
         status = source.node.status()
         missing: list[bytes] = []

@@ -505,8 +505,8 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     value = options.request("GET", "/mirror/stats", query=select_upstream(options, upstream))
     status = value["upstream"]
     rows = [
-        (kind, str(sums["files"]), format_size(sums["bytes"]))
-        for kind, sums in value["kept"].items()
+        (kind, str(sums["files"]), format_size(sums["bytes"]), _describe_use(sums))
+        for kind, sums in value.get("stored", value["kept"]).items()  # since 0.11.0
     ]
     state = CIRCUIT_STATES.get(status["circuit"], f"circuit {status['circuit']}")
     if status["offline"]:
@@ -514,7 +514,7 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     if status.get("key_unknown"):
         state = "public key not configured (hexhub mirror key)"
     lines = [
-        format_table(rows, ("KIND", "FILES", "SIZE")),
+        format_table(rows, ("KIND", "FILES", "SIZE", "USED")),
         "",
         f"upstream  {status['url']}, {state}"
         + (f", last error: {status['last_error']}" if status["last_error"] else ""),
@@ -533,6 +533,11 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     if transfer := value.get("last_transfer"):
         lines.append(f"transfer  {transfer}")
     show(value, as_json, "\n".join(lines))
+
+
+def _describe_use(sums: dict[str, int]) -> str:
+    used = sums.get("used_bytes", sums["bytes"])
+    return f"{format_size(used)} ({used / max(1, sums['bytes']):.0%})"
 
 
 def _sums(counts: dict[str, int]) -> str:

@@ -63,7 +63,8 @@ def remove_override(options: Options, name: str, consent: Consent, as_json: bool
 def pause(options: Options, as_json: bool) -> None:
     """Pause upstream requests on all nodes.
 
-    A paused hub serves only the files that were requested, prefetched or imported.
+    A paused hub serves only the files that were requested, prefetched or imported. It hides the
+    other files of a complete mirror, also if the hub is offline.
     """
     value = options.request("POST", "/mirror/pause", body={"resume": False})
     show(value, as_json, _describe_pause(value))
@@ -81,7 +82,8 @@ def resume(options: Options, as_json: bool) -> None:
 
 def _describe_pause(value: Any) -> str:
     offline = " This node is offline (HEXHUB_OFFLINE)." if value["offline"] else ""
-    return f"Upstream requests are {'paused' if value['paused'] else 'not paused'}.{offline}"
+    paused = "paused. The hub serves only requested, prefetched and imported files"
+    return f"Upstream requests are {paused if value['paused'] else 'not paused'}.{offline}"
 
 
 def _report(value: Any, as_json: bool) -> None:

@@ -10,6 +10,7 @@ from itertools import takewhile
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.operations import complete_mirror
 from hexhub.formats.packages.version import Version
 from hexhub.formats.repository import resource_path
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, PrefetchedFile
@@ -160,7 +161,8 @@ def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
     for use in uses:
         if (row := tx.get(CachedFile, use.path)) is not None:
             tx.put(use)
-            if row.is_fill:  # it becomes an ordinary file, which no report counts as read ahead
+            if row.is_fill or complete_mirror.is_retained(row):
+                # It becomes an ordinary file, which no report counts as read ahead.
                 tx.put(msgspec.structs.replace(row, is_fill=False, read_ahead_at=None))
 
 

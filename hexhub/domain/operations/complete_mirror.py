@@ -36,6 +36,23 @@ def leave_to_read_ahead(tx: Transaction, paths: Iterable[str]) -> None:
         tx.put(msgspec.structs.replace(row, is_fill=False))
 
 
+def is_retained(row: CachedFile) -> bool:
+    """Whether an offline hub has marked one of the fill's files like an imported one."""
+    return row.is_transferred and row.read_ahead_at is not None
+
+
+def needs_change(row: CachedFile, retain: bool) -> bool:
+    """Whether `set_retained` changes a row."""
+    return row.is_fill if retain else is_retained(row)
+
+
+def set_retained(tx: Transaction, paths: Iterable[str], retain: bool) -> None:
+    """Mark the fill's files like imported ones, or undo that. They stay unrequested."""
+    for path in paths:
+        if (row := tx.get(CachedFile, path)) and needs_change(row, retain):
+            tx.put(msgspec.structs.replace(row, is_fill=not retain, is_transferred=retain))
+
+
 def _filled(view: View, paths: Iterable[str]) -> list[CachedFile]:
     return [row for path in paths if (row := view.get(CachedFile, path)) and row.is_fill]
 

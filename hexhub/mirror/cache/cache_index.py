@@ -5,7 +5,7 @@ Until then, and while the cluster rejects writes, this node serves them from mem
 
 An index sees only its upstream's rows, and its callers see paths instead of row keys. A lookup
 also omits a file whose admission this node does not accept, so it is fetched again like a new one.
-An unrequested file is omitted while the mirror is offline, and after the upstream has removed it.
+An unrequested file is omitted while the mirror hides such files, and after the upstream removed it.
 
 The rows are in the table `kept`. A write names the copy that it replaces. If another node replaced
 that copy first, the later download wins.
@@ -59,8 +59,10 @@ class CacheIndex:
         accepts: Callable[[CachedFile], bool] = lambda row: True,
         is_offline: Callable[[], bool] = lambda: False,
         *,
+        hides_unrequested: Callable[[], bool] = lambda: False,
         on_change: Callable[[str], None] = lambda key: None,
     ) -> None:
+        self.hides_unrequested = hides_unrequested
         self.is_offline = is_offline
         self.accepts = accepts
         self._clock = clock
@@ -147,7 +149,7 @@ class CacheIndex:
         used = {key[0] for record, key in change.keys if record is CachedFileUse}
         for key in used:
             self._note_use(key)
-        if used and self.is_offline():  # a use can reveal a file that was read ahead
+        if used and self.hides_unrequested():  # a use can reveal a file that was read ahead
             with self._store.view() as view:
                 rows = (view.get(CachedFile, key) for key in used)
                 keys.update(row.path for row in rows if row and row.read_ahead_at is not None)
@@ -170,8 +172,10 @@ class CacheIndex:
         return row if row is not None and self.is_usable(row) else None
 
     def is_usable(self, row: CachedFile) -> bool:
-        """Whether this node may serve a file. Administrators pause the mirror during incidents."""
-        may_be_unsafe = row.read_ahead_at is not None and (row.removed_at or self.is_offline())
+        """Whether this node may serve a file."""
+        may_be_unsafe = row.read_ahead_at is not None and (
+            row.removed_at or self.hides_unrequested()
+        )
         return self.accepts(row) and not (may_be_unsafe and self.is_unrequested(row))
 
     def is_unrequested(self, row: CachedFile) -> bool:

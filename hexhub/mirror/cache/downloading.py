@@ -31,7 +31,7 @@ from hexhub.mirror.cache.storing import FileStorer, must_verify
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
-from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.schema import CachedFile
 
 
@@ -120,9 +120,11 @@ class Downloader:
         try:
             # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
             row = await request(etag=etag, unchanged=unchanged) or await request()
-        except NotFound:
+        except NotFound as missing:
             if not policy.is_read_ahead:
-                self._failures.record(path).absent_until = self._now() + policy.absent
+                failure = self._failures.record(path)
+                failure.absent_until = self._now() + policy.absent
+                failure.is_denied = isinstance(missing, AccessDenied)
             raise
         except HubError as error:
             if policy.is_signed and isinstance(error, SignatureFailure):

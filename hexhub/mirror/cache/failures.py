@@ -47,6 +47,8 @@ class BadSignature:
 class Failure:
     absent_until: datetime | None = None
     """The end of a cached 404."""
+    is_denied: bool = False
+    """Whether that response was a 403, which a web filter also sends."""
     error: tuple[datetime, HubError] | None = None
     """The end of any other cached failure, and its error."""
     is_unreadable: bool = False

@@ -34,6 +34,10 @@ class Inventory:
         rows = self._index.tarballs(name).items()
         return {version: row for version, row in rows if not self._index.is_unrequested(row)}
 
+    def servable_tarballs(self, name: str) -> dict[str, CachedFile]:
+        """Like `tarballs`, with the unrequested ones unless the mirror hides them."""
+        return self._index.tarballs(name)
+
     def docs_versions(self, name: str) -> set[str]:
         """Return the versions of a package whose docs archive is cached."""
         prefix = f"docs/{name}-"
@@ -74,6 +78,11 @@ class Inventory:
     def last_used(self, row: CachedFile) -> datetime:
         """Return when a file was last used or downloaded, to the hour."""
         return self._index.last_used(row)
+
+    def last_request(self, row: CachedFile) -> datetime | None:
+        """Like `last_used`; None for a file that only read-ahead or a complete mirror needs."""
+        is_unused = self._index.is_unrequested(row) or self._index.is_incidental(row)
+        return None if is_unused else self.last_used(row)
 
     def key(self, path: str) -> str:
         """Return the key that identifies a file among those of all upstreams."""

@@ -57,6 +57,10 @@ class Counts(msgspec.Struct, gc=False):
     unused_bytes: int = 0
     fill_files: int = 0
     fill_bytes: int = 0
+    retained_fill_files: int = 0
+    """Those of the fill's files that an offline hub has marked like imported ones."""
+    idle_import_bytes: int = 0
+    """The part of `direct_bytes` that came with a complete transfer, and has had no request."""
     removed: int = 0
     """Requested tarballs that the upstream removed."""
     list_bytes: int = 0
@@ -66,6 +70,11 @@ class Counts(msgspec.Struct, gc=False):
     def requested_files(self) -> int:
         """The number of files that listings show."""
         return self.direct_files + self.used_files
+
+    @property
+    def used_size(self) -> int:
+        """The size of the files that were requested, prefetched or imported individually."""
+        return self.requested_bytes - self.idle_import_bytes
 
     @property
     def requested_bytes(self) -> int:
@@ -262,11 +271,13 @@ def _count(key: GroupKey, rows: list[CachedFile], uses: dict[str, datetime]) -> 
         if row.read_ahead_at is None:
             group.direct_files += 1
             group.direct_bytes += row.size
+            group.idle_import_bytes += row.size if row.is_transferred and not used_at else 0
         elif used_at is not None:
             group.used_files += 1
             group.used_bytes += row.size
         else:
-            if row.is_fill:
+            if row.is_fill or row.is_transferred:
+                group.retained_fill_files += row.is_transferred
                 group.fill_files += 1
                 group.fill_bytes += row.size
             else:

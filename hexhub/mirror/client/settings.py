@@ -38,7 +38,9 @@ class UpstreamSettings:
     ca_file: Path | None = None
     offline: bool = False
     paused: bool = False
-    """Whether an administrator paused the mirror."""
+    """Whether an administrator paused the mirror, and the node is not configured as offline."""
+    is_pause_set: bool = False
+    """Whether an administrator paused the mirror, on any node."""
     key_unknown: bool = False
     """Whether no file can be verified, since the upstream's key is not configured."""
     auth_key: str | None = field(default=None, repr=False)
@@ -46,6 +48,11 @@ class UpstreamSettings:
     user_agent: str = "HexHub"
     allowed: Callable[[str], bool] | None = None
     """Restricts the IP addresses of the upstream and its redirects."""
+
+    @property
+    def hides_unrequested(self) -> bool:
+        """Administrators pause the mirror during incidents, when such files may be unsafe."""
+        return self.paused or self.is_pause_set or (self.offline and not self.complete)
 
     @property
     def has_hub_url(self) -> bool:

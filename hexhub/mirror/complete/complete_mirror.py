@@ -25,7 +25,8 @@ FAILED_SHARE = 0.001
 COVERAGE_DEBOUNCE_S = 1.0
 FILL_EVERY_S = 5.0
 """How soon the fill resumes after a failover or an obstacle."""
-PAUSED = "the mirror is offline or paused, and serves only the files that were requested"
+PAUSED = "the mirror is paused, and serves only the files that were requested"
+OFFLINE = "the hub is offline"
 NO_LISTS = "the upstream has no signed names and versions files; turn off the complete mirror"
 
 
@@ -121,14 +122,16 @@ class CompleteMirror:
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
         pending = min(pending + len(self.unavailable), coverage.files - failed - excluded)
         stopped = (stopped if pending or failed else None) or self._describe_outdated_lists()
-        reason = PAUSED if self._index.is_offline() else stopped or self._queue.fill_obstacle
+        mode_text = PAUSED if self._index.hides_unrequested() else OFFLINE
+        offline = mode_text if self._index.is_offline() else None
+        reason = offline or stopped or self._queue.fill_obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
         remaining = self._mean_size * coverage.pending_tarballs if self._mean_size else None
         shortfall = 0 if stopped else max(0, (remaining or 0) - self._queue.space.left_for_fill)
         return Status(
             state=State.FILLING if pending or not coverage.complete_at else State.COMPLETE,
             reason=reason,
-            needs_action=stopped is not None or (reason == PAUSED and pending > 0),
+            needs_action=stopped is not None or bool(offline and pending),
             complete_at=coverage.complete_at,
             files=coverage.files,
             stored=coverage.files - pending - failed - excluded,

@@ -73,7 +73,8 @@ class OfflineRegistry:
             self._packages.pop(group_of(path)[1], None)
 
     def _package(self, name: str) -> _Package:
-        basis = self._names.changes, self._files.trust.accepts_tls  # these affect every package
+        # These affect every package.
+        basis = self._names.changes, self._files.trust.accepts_tls, self._hides_unrequested
         if basis != self._basis:
             self._basis, self._packages = basis, {}
         if name not in self._packages:
@@ -81,11 +82,15 @@ class OfflineRegistry:
         return self._packages[name]
 
     @property
+    def _hides_unrequested(self) -> bool:
+        return self._upstream.settings.hides_unrequested
+
+    @property
     def revision(self) -> object:
         """A value that changes whenever the installable releases may; None while online."""
         if not self._upstream.settings.offline:
             return None
-        return self._index.changes, self._names.changes
+        return self._index.changes, self._names.changes, self._hides_unrequested
 
     async def installable(self, name: str) -> frozenset[str] | None:
         """Return the versions to offer; None if the mirror is online."""
@@ -127,7 +132,8 @@ class OfflineRegistry:
 
     def _versions(self, name: str) -> list[str]:
         """Return the versions whose tarball may be served, except the removed ones."""
-        if (summarized := self._totals.usable_versions(name, if_requested=True)) is not None:
+        summarized = self._totals.usable_versions(name, if_requested=self._hides_unrequested)
+        if summarized is not None:
             return summarized
         package = self._package(name)
         if package.versions is None:
@@ -159,16 +165,15 @@ class OfflineRegistry:
         """Return the entries of `names` or `versions`; while offline, only installable releases."""
         if not self._upstream.settings.offline:
             return entries
-        groups = await self._totals.groups(TARBALLS)
+        groups, hides = await self._totals.groups(TARBALLS), self._hides_unrequested
         chunks, cached = dict[str, bytes](), dict[str, list[str]]()
 
         def add(name: str, entry: bytes) -> None:
-            # Unrequested files are hidden, so no other package has a release to offer.
-            if (group := groups.get(name)) is None or not group.requested_files:
+            if (group := groups.get(name)) is None or (hides and not group.requested_files):
                 return
             if path == "names":
                 chunks[name] = entry if self._versions(name) else b""
-            elif group.is_transferred:
+            elif group.is_transferred or (not hides and group.files > group.requested_files):
                 chunks[name] = self._cached_part(name, entry)
             else:
                 cached[name] = self._versions(name)

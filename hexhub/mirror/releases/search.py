@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import takewhile
 from urllib.parse import urlencode
 
 import msgspec
@@ -29,7 +30,10 @@ TEXT_LENGTH_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class SearchResult:
-    """Packages in the upstream's API format. A withheld search looks like one without matches."""
+    """Packages in the upstream's API format. A withheld search looks like one without matches.
+
+    If the upstream is `unavailable`, they are those of an earlier, identical search.
+    """
 
     packages: list[dict[str, object]] = field(default_factory=list)
     unavailable: bool = False
@@ -46,26 +50,35 @@ class UpstreamSearch:
         self._cached: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(CACHED_MAX)
 
     async def find(
-        self, text: str, pages: Iterable[int] = (1,), per_page: int = 100, sort: object = None
+        self,
+        text: str,
+        pages: Iterable[int] = (1,),
+        per_page: int = 100,
+        sort: object = None,
+        outage_wait_s: float | None = None,
     ) -> SearchResult:
         """Return the matches on these pages, without withheld names. Raises no upstream error."""
         text = text.strip()
         if not text or len(text) > TEXT_LENGTH_MAX or not text.isprintable():
             return SearchResult()
-        if await self._names.leaks_private_name(text):
-            # Report an outage as any other search would, so that it does not reveal the name.
-            upstream = self._upstream
-            down = upstream.settings.offline or upstream.circuits["api"].state != "closed"
-            return SearchResult(unavailable=down)
-        found: list[dict[str, object]] = []
+        order = {"sort": sort} if sort else {}
+        queries = [
+            urlencode({"search": text, "page": n, "per_page": per_page} | order) for n in pages
+        ]
+        unavailable = False
         try:
-            for page in pages:
-                query = {"search": text, "page": page, "per_page": per_page}
-                found += await self._page(urlencode(query | ({"sort": sort} if sort else {})))
+            async with asyncio.timeout(outage_wait_s):
+                if await self._names.leaks_private_name(text):
+                    # Report an outage as any other search would, so that it does not reveal the name.
+                    upstream = self._upstream
+                    down = upstream.settings.offline or upstream.circuits["api"].state != "closed"
+                    return SearchResult(unavailable=down or outage_wait_s is not None)
+                found = [each for query in queries for each in await self._page(query)]
         except (HubError, TimeoutError):
-            return SearchResult(unavailable=True)
+            earlier = takewhile(bool, (self._cached.get(query, (None, []))[1] for query in queries))
+            found, unavailable = [each for page in earlier for each in page], True
         hidden = self._names.withheld_among(str(each["name"]) for each in found)
-        return SearchResult([each for each in found if each["name"] not in hidden])
+        return SearchResult([each for each in found if each["name"] not in hidden], unavailable)
 
     async def _page(self, query: str) -> list[dict[str, object]]:
         known = self._cached.get(query)

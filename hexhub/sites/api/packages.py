@@ -58,11 +58,15 @@ async def index(call: Call) -> StreamResponse:
     listed = found[start : start + per_page]
     entries = await time_slices.read(hub.store, listed, partial(_list_entry, call))
     parts = [each for each in entries if each is not None]
+    headers: dict[str, str] = {}
     if "repository" not in call.path:
-        others = await upstream.fill_search_page(call, len(found), page, per_page)
+        others, headers = await upstream.fill_search_page(call, len(found), page, per_page)
         parts += [negotiation.encode(each, call.format) for each in others]
     shown = responses.encoded_list(parts, call.format)
-    return responses.encoded(call, shown, cache=cache_scope(call, repositories[0]))
+    scope = "private" if headers else cache_scope(call, repositories[0])
+    response = responses.encoded(call, shown, cache=scope)
+    response.headers.update(headers)
+    return response
 
 
 def _list_entry(call: Call, view: View, listed: PackageSummary) -> bytes | None:

@@ -1,6 +1,7 @@
 """API responses from the upstream: packages and releases not published here, and search.
 
-They carry the headers `X-HexHub-Origin: upstream` and `Age`.
+A package or release has the header `X-HexHub-Origin: upstream`. The value is `cache` for any
+response that `from_cache` built, because the upstream's API could not respond.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from functools import wraps
+from functools import partial, wraps
 from urllib.parse import quote
 
 import msgspec
@@ -18,20 +19,24 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NO_PAGE, BadUpstreamResponse, HubError, NotFound, Unavailable
-from hexhub.formats.packages import tarball
 from hexhub.formats.repository import resource_path
+from hexhub.health import reports
 from hexhub.http import client_workarounds, not_found_messages, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
+from hexhub.hub import Hub
+from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC
-from hexhub.sites.api import access, offline_search
+from hexhub.sites.api import access, from_cache
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.shared.content import archives, refusals
 
 routes = Routes(api)
 
 ORIGIN = "X-HexHub-Origin"
+HANG_S = 8.0
+"""The upstream's API counts as unavailable after this wait. mix waits for 15 seconds."""
 
 
 def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
@@ -46,17 +51,17 @@ def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
             if call.hub.source_of(PUBLIC, name) is not PackageSource.UPSTREAM:
                 with suppress(NotFound):  # the mirror responds as for any unknown name
                     return await handler(call)
-            document = path(call)
-            if path is not release_path or not client_workarounds.is_gleam(call.user_agent):
-                return await _document(call, mirror, name, document)
+            document, version = path(call), call.path.get("version", "")
+            is_gleam = version and client_workarounds.is_gleam(call.user_agent)
             try:
-                return await _document(call, mirror, name, document)
+                return await _respond(call, mirror, name, document)
             except (Unavailable, BadUpstreamResponse):
-                pass
-            except NotFound:  # a web filter's 403 looks the same
-                if (await mirror.releases.cached(name, call.path["version"])).release is None:
+                if not is_gleam:
                     raise
-            return await _release_from_tarball(call, mirror, name, call.path["version"])
+            except NotFound as error:  # for Gleam, the upstream may be a proxy without an API
+                if not is_gleam or (await mirror.releases.cached(name, version)).release is None:
+                    raise await _explain_not_found(call, error) from None
+            return await _release_from_tarball(call, mirror, name, version)
 
         return handle
 
@@ -80,13 +85,47 @@ def _name(call: Call) -> str:
     return call.path["name"]
 
 
-async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
+def _outage_wait_s(hub: Hub, mirror: Mirror) -> float | None:
+    """Return how long to wait for the upstream's API during a known outage; None without one."""
+    upstream, hung_since = mirror.upstream, asyncio.get_running_loop().time() - HANG_S
+    fetches = mirror.cache.running.by_path.items()
+    is_known = (
+        upstream.settings.offline
+        or upstream.circuits["api"].last_error is not None
+        or any(each.state != "closed" for each in (upstream.circuit, upstream.list_circuit))
+        or hub.health.is_failing(reports.UPSTREAM)
+        or any(path.startswith("api/") and each.began <= hung_since for path, each in fetches)
+    )
+    return upstream.settings.wait_s / 2 if is_known else None
+
+
+async def _respond(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
+    """Relay the upstream's response, or use the cache if the upstream fails or is too slow."""
+    mirror.names.require_public(name)
+    relay, settings = partial(_relay, call, mirror, name, path), mirror.upstream.settings
+    try:
+        async with asyncio.timeout(
+            _outage_wait_s(call.hub, mirror) or max(HANG_S, settings.wait_s)
+        ):
+            return await relay()
+    except TimeoutError:  # the fetch continues, and the second call joins it
+        found = await _from_cache(call, mirror, name, path)
+        return await relay() if found is None else found
+    except (Unavailable, BadUpstreamResponse, NotFound) as error:
+        is_refused = settings.offline or mirror.cache.failures.get(f"api/{path}").is_denied
+        is_final = isinstance(error, NotFound) and not is_refused
+        if is_final or (found := await _from_cache(call, mirror, name, path)) is None:
+            raise
+        return found
+
+
+async def _relay(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
     if not await mirror.names.may_have_package(name):
         raise NotFound
-    try:
-        copy = await mirror.document(name, path)
-    except NotFound as error:
-        raise await _explain_not_found(call, error) from None
+    return await _stored_response(call, mirror, await mirror.document(name, path))
+
+
+async def _stored_response(call: Call, mirror: Mirror, copy: CacheResult) -> StreamResponse:
     value = msgspec.json.decode(await mirror.verified.read(copy.row))
     scope = "public" if call.actor.anonymous else "private"
     response = responses.resource(call, value, cache=scope, conditional=True)
@@ -96,34 +135,32 @@ async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamR
     return response
 
 
+async def _from_cache(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse | None:
+    if (row := mirror.cached.get(f"api/{path}")) is not None:
+        with suppress(Unavailable):
+            copy = CacheResult(row, "stale", mirror.cache.freshness.age(row))
+            return await _stored_response(call, mirror, copy)
+    value = await from_cache.find(call.hub, mirror, name, call.path.get("version"))
+    return None if value is None else _built_response(call, value)
+
+
+def _built_response(call: Call, value: object) -> StreamResponse:
+    response = responses.resource(call, value, cache="private")
+    response.headers[ORIGIN] = "cache"
+    return response
+
+
 async def _release_from_tarball(
     call: Call, mirror: Mirror, name: str, version: str
 ) -> StreamResponse:
-    """Gleam resolves with this route, which no prefetch or export covers. It reads only these keys."""
+    """Gleam resolves with this route, also for releases that are uncached or that `/repo` omits."""
     copy, (_, entry) = await mirror.tarball(name, version), await mirror.package(name)
     release = next((each for each in entry.releases if each.version == version), None)
     if release is None:
         raise NotFound
-    read = await asyncio.to_thread(tarball.read_metadata, await mirror.verified.read(copy.row))
-    meta = {
-        "app": read.metadata.get("app") or name,
-        "build_tools": read.metadata.get("build_tools") or [],
-    }
-    requirements = {
-        each.package: {
-            "requirement": each.requirement,
-            "optional": bool(each.optional),
-            "app": each.app or each.package,
-        }
-        for each in release.dependencies
-    }
-    value = {
-        "version": version,
-        "checksum": read.outer_checksum.hex(),
-        "meta": meta,
-        "requirements": requirements,
-    }
-    return responses.resource(call, value, cache="private")
+    return _built_response(
+        call, await from_cache.release(call.hub, mirror, name, release, copy.row)
+    )
 
 
 async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False) -> NotFound:
@@ -146,22 +183,23 @@ async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False)
 
 async def fill_search_page(
     call: Call, ours: int, page: int, per_page: int
-) -> list[dict[str, object]]:
-    """Return upstream search results to fill the page after the `ours` local matches.
-
-    Returns an empty list during an outage. An offline or paused mirror searches its cache.
-    """
+) -> tuple[list[dict[str, object]], dict[str, str]]:
+    """Return upstream packages to fill the page after the `ours` local matches, and its headers."""
     mirror, text = call.hub.mirror, str(call.parameter("search") or "").strip()
     room = min(per_page, page * per_page - ours)
-    if mirror is None or room <= 0:
-        return []
+    if mirror is None or room <= 0 or not text:
+        return [], {}
     offset = max(0, (page - 1) * per_page - ours)
-    if mirror.upstream.settings.offline:
-        return await offline_search.find(call.hub, mirror, text, offset, room)
-    pages = range(offset // per_page + 1, (offset + room - 1) // per_page + 2)
-    found = await mirror.search.find(text, pages, per_page, call.parameter("sort"))
-    start = offset % per_page
-    return found.packages[start : start + room]
+    if not mirror.upstream.settings.offline:
+        pages = range(offset // per_page + 1, (offset + room - 1) // per_page + 2)
+        wait_s = _outage_wait_s(call.hub, mirror)
+        found = await mirror.search.find(text, pages, per_page, call.parameter("sort"), wait_s)
+        if found.packages or not found.unavailable:
+            start = offset % per_page
+            return found.packages[start : start + room], {
+                "X-Cache": "STALE"
+            } if found.unavailable else {}
+    return await from_cache.search(call.hub, mirror, text, offset, room), {ORIGIN: "cache"}
 
 
 @routes.get("/packages/{name}/releases/{version}/download", allow=access.READER)

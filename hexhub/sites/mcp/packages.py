@@ -85,13 +85,14 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         known = {each.name for each in found if each.repository == PUBLIC}
         theirs = await hub.mirror.search.find(text)
         cached = await cached_search.find(hub, query, hub.clock.timings.search_wait_s)
+        stored: list[str] = []
         if theirs.unavailable:
+            stored = (await cached_search.match_names(hub, query))[:FOUND_MAX]
             note = "\n\nUpstream results are unavailable. Only this hub's packages were searched."
         if not cached.is_complete:
             note += f"\n\n{cached_search.INCOMPLETE}"
-        described = cached.descriptions | {
-            str(each["name"]): _description(each) for each in theirs.packages
-        }
+        described = dict.fromkeys(stored, "") | cached.descriptions
+        described |= {str(each["name"]): _description(each) for each in theirs.packages}
         lines += [
             f"- {name} (hex.pm): {' '.join(described[name].split()) or 'no description'}"
             for name in sorted(described, key=NameQuery(query.text).rank)

@@ -231,8 +231,8 @@ async def test_gleam_resolves_a_cached_release_without_the_upstream_api(pair):
     body = (await pair.get("/tarballs/pine-1.0.0.tar")).body
     pair.between.fault = "reset"
     path = "/api/packages/pine/releases/1.0.0"
-    assert (await pair.get(path)).status == 503
     release = (await pair.hub.nobody.get(path, User_Agent="hexpm (5.0.0)")).value
+    assert (await pair.get(path)).value == release
     assert (release["checksum"], release["meta"]["app"]) == (
         hashlib.sha256(body).hexdigest(),
         "pine",

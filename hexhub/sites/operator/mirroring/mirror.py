@@ -306,6 +306,7 @@ async def show_suspension(hub: Hub) -> object:
 @Spec(
     scope=Scope.NODE_STATE,
     returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
+    stored: {'*': {files: int, bytes: int, used_bytes: int}},
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, paused: bool,
@@ -324,9 +325,10 @@ async def stats(call: Call) -> object:
 async def statistics(mirror: Mirror) -> dict[str, object]:
     """Summarize the cache contents and the mirror's counters."""
     totals = await mirror.totals.read()
+    kinds = {folder.removesuffix("/"): each for folder, each in sorted(totals.by_folder.items())}
     kept = {
-        folder.removesuffix("/"): {"files": each.requested_files, "bytes": each.requested_bytes}
-        for folder, each in sorted(totals.by_folder.items())
+        kind: {"files": each.requested_files, "bytes": each.requested_bytes}
+        for kind, each in kinds.items()
         if each.requested_files
     }
     circuit, current = mirror.upstream.circuit, mirror.statistics()
@@ -334,6 +336,10 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         transfer = mirror_transfers.state(view) if mirror.is_public else None
     return {
         "kept": kept,
+        "stored": {
+            kind: {"files": each.files, "bytes": each.size, "used_bytes": each.used_size}
+            for kind, each in kinds.items()
+        },
         "quota": mirror.quota.limit,
         "read_ahead": {
             "enabled": current.has_read_ahead,

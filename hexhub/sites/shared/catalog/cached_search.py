@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 
 from hexhub.derived import time_slices
 from hexhub.hub import Hub
-from hexhub.mirror.cache.totals import CachedPackage
+from hexhub.mirror.cache.totals import TARBALLS, CachedPackage
 from hexhub.schema import PUBLIC
 from hexhub.search import Query, query as query_syntax
-from hexhub.search.names import NameQuery
+from hexhub.search.names import NameQuery, fold
 from hexhub.sites.shared.catalog import cached_lists, cached_metadata
 from hexhub.sites.shared.catalog.cached_metadata import CachedMetadata
 
@@ -60,3 +60,29 @@ async def find(hub: Hub, query: Query, wait_s: float) -> CachedResults:
     found = [ranked[key] for key in sorted(ranked) if ranked[key].name not in hidden]
     descriptions = {each.name: known.get(each.name, _UNKNOWN).description for each in found}
     return CachedResults(found, descriptions, is_complete=len(known) == len(packages))
+
+
+async def match_names(hub: Hub, query: Query) -> list[str]:
+    """Return the matching names of all packages with a servable tarball, best first."""
+    wanted = NameQuery(query.text or (query.name or "").strip("*"))
+    # Only names are known without reading every tarball, so no other filter can match.
+    if hub.mirror is None or not wanted.name or replace(query, text="", name=None) != Query():
+        return []
+
+    def is_match(name: str) -> bool:
+        if query.name and not query_syntax.pattern_matches(PUBLIC, name, query.name):
+            return False
+        return not query.text or wanted.name in name or wanted.matches(name)
+
+    hides = hub.mirror.upstream.settings.hides_unrequested
+    ranks = await time_slices.gather(
+        (wanted.rank(name), len(name), name)
+        if (group.requested_files if hides else group.files) > group.removed
+        and wanted.longest in fold(name)
+        and is_match(name)
+        else None
+        for name, group in (await hub.mirror.totals.groups(TARBALLS)).items()
+    )
+    names = [name for _, _, name in sorted(filter(None, ranks))]
+    hidden = cached_lists.hidden_among(hub, names)
+    return [name for name in names if name not in hidden]

@@ -70,7 +70,10 @@ def _tarball_path(release: Release) -> str:
 
 
 def is_cached(call: Call, release: Release) -> bool:
+    """Whether anonymous callers may see a release's files. An offline hub downloads nothing."""
     mirror = call.hub.mirror
+    if mirror is not None and mirror.upstream.settings.offline:
+        return mirror.cached.tarball(release.package, release.version) is not None
     return mirror is not None and mirror.cached.is_requested(_tarball_path(release))
 
 

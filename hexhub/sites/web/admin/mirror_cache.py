@@ -40,16 +40,18 @@ class CachedPackage:
     name: str
     files: int = 0
     size: int = 0
+    used_size: int = 0
     versions: int = 0
     docs: int = 0
     removed: int = 0
     """Versions that the upstream removed."""
 
     def add(self, folder: str, counts: Counts) -> None:
-        """Add the requested files of one of this package's groups."""
-        files = counts.requested_files
+        """Add the files of one of this package's groups."""
+        files = counts.files
         self.files += files
-        self.size += counts.requested_bytes
+        self.size += counts.size
+        self.used_size += counts.used_size
         self.versions += files if folder == TARBALLS else 0
         self.docs += files if folder == DOCS else 0
         self.removed += counts.removed
@@ -66,14 +68,12 @@ def package_of(path: str) -> str:
 
 
 async def totals_by_package(hub: Hub) -> dict[str, CachedPackage]:
-    """Total the requested files by package."""
+    """Total the stored files by package."""
     found: dict[str, CachedPackage] = {}
     if hub.mirror is None:
         return found
 
     def add(folder: str, key: str, counts: Counts) -> None:
-        if not counts.requested_files:
-            return
         if (name := package_of(folder + key)) not in found:
             found[name] = CachedPackage(name)
         found[name].add(folder, counts)
@@ -104,6 +104,7 @@ async def list_cached(call: Call) -> StreamResponse:
         (each for each in by_name.values() if wanted in each.name),
         key=lambda each: (not each.removed, -each.size, each.name),
     )
+    overall = (await mirror.totals.read()).overall
     part, pager = pipeline.paged(call, found)
     return pipeline.page(
         "mirror_cache_list.html",
@@ -111,11 +112,10 @@ async def list_cached(call: Call) -> StreamResponse:
         wanted=wanted,
         found=[(each, _shadow(call, mirror, each.name)) for each in part],
         pager_of=pager,
-        total=sum(each.size for each in by_name.values()) + registry.size,
-        files=sum(each.files for each in by_name.values()) + registry.files,
+        overall=overall,
         packages=len(by_name),
         registry=registry,
-        read_ahead=(await mirror.totals.read()).overall.read_ahead,
+        read_ahead=overall.read_ahead,
         suspension=mirror.statistics().suspension,
         removed=sum(each.removed for each in by_name.values()),
     )
@@ -132,7 +132,7 @@ def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
 async def show(call: Call) -> StreamResponse:
     """Show the cached files of a package by version."""
     mirror, name = require_mirror(call), call.path["name"]
-    rows = {row.path: row for row in _requested_rows(call, name)}
+    rows = {row.path: row for row in mirror.cached.of_package(name)}
     if not rows:
         raise NotFound(f"Package {name[:100]} is not cached.")
     return pipeline.page(
@@ -186,13 +186,8 @@ def _version(
         "tarball": tarball,
         "docs": docs,
         "fetched": max(row.fetched_at for row in there),
-        "used": max(mirror.cached.last_used(row) for row in there),
+        "used": max(filter(None, map(mirror.cached.last_request, there)), default=None),
     }
-
-
-def _requested_rows(call: Call, name: str) -> list[CachedFile]:
-    cached = require_mirror(call).cached
-    return [row for row in cached.of_package(name) if cached.is_requested(row.path)]
 
 
 @routes.post("/cached-packages/evict", allow=pipeline.WRITE_ACCESS)
@@ -284,7 +279,11 @@ def refresh_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
 async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
     """Revalidate a package and return whether its registry entry changed. Raises HubError."""
     before = mirror.cached.entry(name)
-    copy, _ = await mirror.package(name, newer_than=hub.now())
+    if before is not None and mirror.cached.last_request(before) is None:
+        mirror.names.require_public(name)  # a refresh must not put the package in use
+        copy = await mirror.cache.look_up(before.path, mirror.verified.package, hub.now())
+    else:
+        copy, _ = await mirror.package(name, newer_than=hub.now())
     if copy.failed:
         raise HubError("the upstream request failed; the cached copy was retained")
     for row in mirror.cached.of_package(name):
@@ -308,5 +307,5 @@ async def evict_version(call: Call) -> StreamResponse:
     await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
-    left = _requested_rows(call, name)
+    left = mirror.cached.of_package(name)
     return pages.redirect(f"/admin/cached-packages/{name}" if left else "/admin/cached-packages")

@@ -2,9 +2,13 @@
 
 import pytest
 
+from hexhub.cli.mirroring.mirror import format_size
+from hexhub.sites.web.admin import mirror_cache
+from hexhub.sites.web.common import formatting
 from tests.hexhub.browser import Browser
-from tests.hexhub.mirror.complete.fills import FILES, configure, follow, run_tasks, status
-from tests.hexhub.mirror.read_ahead.walks import install, output
+from tests.hexhub.mirror.complete.fills import FILES, configure, filled, follow, run_tasks, status
+from tests.hexhub.mirror.read_ahead.walks import install, mirror_of, output
+from tests.hexhub.mirror.release_checks import settle
 
 pytestmark = pytest.mark.extended
 PASSWORD = "a long test passphrase"
@@ -94,3 +98,38 @@ async def test_a_file_that_no_member_can_supply_is_pending(node):
     node.hub.hub.mirror.complete.unavailable.add("tarballs/oak-1.0.0.tar")
     found = await status(node)
     assert (found.state, found.pending) == ("filling", 1)
+
+
+async def test_totals_count_every_stored_file_beside_the_used_share(world, node):
+    await install(node, "oak-1.0.0")
+    sizes = [len(world.upstream.files[f"/{path}"]) for path in FILES if "tarballs/" in path]
+    used = len(world.upstream.files["/tarballs/oak-1.0.0.tar"])
+    stats = await output(node, "stats")
+    assert stats["kept"]["tarballs"] == {"files": 1, "bytes": used}
+    assert stats["stored"]["tarballs"] == {"files": 6, "bytes": sum(sizes), "used_bytes": used}
+    row = ["tarballs", "6", *f"{format_size(sum(sizes))} {format_size(used)} (17%)".split()]
+    assert row in [line.split() for line in (await node("mirror", "stats")).out.splitlines()]
+    browser = await administrator(node)
+    page = (await browser.get("/admin/cached-packages?q=el")).text
+    total = sum(each["bytes"] for each in stats["stored"].values())
+    assert (formatting.size(total) in page, "/admin/cached-packages/elm" in page) == (True, True)
+    assert (await browser.get("/admin/cached-packages/elm")).text.count("never") == 2
+
+
+async def test_a_refresh_puts_no_package_in_use(world, node):
+    await world.advance(seconds=10)
+    assert not await mirror_cache._refresh_package(node.hub.hub, mirror_of(node), "elm")
+    await settle(node)
+    assert (world.upstream.requests["/packages/elm"], filled(node)) == (1, FILES)
+
+
+async def test_an_outage_states_what_the_mirror_serves(node):
+    mirror_of(node).upstream.circuit.open("no route")
+    await node("doctor")
+    as_of = f"{(await status(node)).complete_at:%Y-%m-%d %H:%M} UTC"
+    effect = (
+        f"serves all {len(FILES)} files that the upstream listed, and was complete as of {as_of}"
+    )
+    page = await (await administrator(node)).get("/admin")
+    for text in ((await node("status")).out, page.text):
+        assert (effect in text, "Any uncached file fails" in text) == (True, False), text

@@ -1,0 +1,168 @@
+"""Builds API responses from the mirror's cache, for when the upstream's API cannot respond.
+
+They list the releases of `/repo`, and omit what only the upstream knows. Building one sends no
+request, and counts as no use.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass
+
+from hexhub.domain.catalog import snippets
+from hexhub.errors import HubError
+from hexhub.formats.packages import tarball
+from hexhub.formats.packages.version import is_stable, sort_key
+from hexhub.formats.repository.registry import RegistryRelease
+from hexhub.hub import Hub
+from hexhub.mirror.cache.totals import CachedPackage
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.releases.upstream_rows import to_release_row
+from hexhub.runtime.task_runner import for_each
+from hexhub.schema import PUBLIC, CachedFile
+from hexhub.search import Query
+from hexhub.sites.api import render
+from hexhub.sites.api.render import Object
+from hexhub.sites.shared.catalog import cached_metadata, cached_search
+
+CONCURRENCY = 16
+DESCRIPTIONS_WAIT_S = 0.7
+
+
+@dataclass(frozen=True, slots=True)
+class _Listed:
+    """Releases from the newest to the oldest, and the cached tarball that describes the package."""
+
+    releases: list[RegistryRelease]
+    tarball: CachedFile
+
+
+async def _list(mirror: Mirror, name: str, version: str | None = None) -> _Listed | None:
+    """Return the releases that `/repo` lists, or only one. None if none of them is cached."""
+    known = await mirror.releases.cached_package(name)
+    blocked = (await mirror.verdicts.of_package(known, download=False)).blocked
+    offered, rows = await mirror.offline.installable(name), mirror.cached.servable_tarballs(name)
+    listed = known.releases.keys() - blocked.keys()
+    listed &= listed if offered is None else offered
+    versions = sorted(listed if version is None else listed & {version}, key=sort_key, reverse=True)
+    if not (cached := [each for each in versions if each in rows]):
+        return None
+    newest = next(filter(is_stable, cached), cached[0])
+    return _Listed([known.releases[each] for each in versions], rows[newest])
+
+
+async def find(hub: Hub, mirror: Mirror, name: str, version: str | None) -> Object | None:
+    """Return a package or one of its releases; None if the cache lacks it or cannot be read."""
+    with suppress(HubError):
+        if (listed := await _list(mirror, name, version)) is None:
+            return None
+        if version is not None:
+            return await release(hub, mirror, name, listed.releases[0], listed.tarball)
+        metadata = await _read_metadata(mirror, listed.tarball)
+        links = metadata.get("links")
+        value = _package(hub, name, listed.releases)
+        latest = str(value["latest_stable_version"] or value["latest_version"])
+        return value | {
+            "configs": snippets.configs(PUBLIC, name, _text(metadata, "app") or name, latest),
+            "meta": {
+                "description": _text(metadata, "description") or "",
+                "licenses": _texts(metadata, "licenses"),
+                "links": {key: url for key, url in links.items() if _is_web_url(url)}
+                if isinstance(links, dict)
+                else {},
+            },
+        }
+    return None
+
+
+async def release(
+    hub: Hub, mirror: Mirror, name: str, listed: RegistryRelease, row: CachedFile
+) -> Object:
+    """Render a release with the metadata of its tarball. Raises Unavailable, Malformed."""
+    metadata, shown = (
+        await _read_metadata(mirror, row),
+        to_release_row(name, listed, None, hub.now()),
+    )
+    app = _text(metadata, "app") or name
+    return {
+        "version": listed.version,
+        "checksum": row.checksum.hex(),
+        "inserted_at": listed.published_at,
+        "retirement": shown.retirement and render.retirement(shown.retirement),
+        "requirements": {
+            each.package: {
+                "app": each.app,
+                "requirement": each.requirement,
+                "optional": each.optional,
+            }
+            for each in shown.requirements
+        },
+        "configs": snippets.configs(PUBLIC, name, app, listed.version),
+        "meta": {
+            "app": app,
+            "build_tools": _texts(metadata, "build_tools"),
+            "elixir": _text(metadata, "elixir"),
+        },
+    }
+
+
+async def search(hub: Hub, mirror: Mirror, text: str, start: int, count: int) -> list[Object]:
+    """Return a range of the packages whose names match, best first."""
+    names = (await cached_search.match_names(hub, Query.parse(text)))[start : start + count]
+    found: dict[str, _Listed] = {}
+
+    async def add(name: str) -> None:
+        with suppress(HubError):
+            if listed := await _list(mirror, name):
+                found[name] = listed
+
+    await for_each(names, add, CONCURRENCY)
+    rows = ((name, each.tarball) for name, each in found.items())
+    tarballs = [
+        CachedPackage(name, "", row.fetched_at, row.checksum, row.size) for name, row in rows
+    ]
+    known = await cached_metadata.load(hub, tarballs, DESCRIPTIONS_WAIT_S)
+
+    def entry(name: str) -> Object:
+        read = known.get(name, cached_metadata.CachedMetadata())
+        meta = {"description": read.description, "licenses": list(read.licenses), "links": {}}
+        return _package(hub, name, found[name].releases) | {"meta": meta}
+
+    return [entry(name) for name in names if name in found]
+
+
+def _package(hub: Hub, name: str, releases: list[RegistryRelease]) -> Object:
+    versions = [each.version for each in releases]
+    retired = (to_release_row(name, each, None, hub.now()) for each in releases if each.retired)
+    return {
+        "name": name,
+        "repository": PUBLIC,
+        "url": render.package_url(hub, PUBLIC, name),
+        "html_url": render.package_html_url(hub, PUBLIC, name),
+        "latest_version": versions[0],
+        "latest_stable_version": next(filter(is_stable, versions), None),
+        "releases": [{"version": one.version, "inserted_at": one.published_at} for one in releases],
+        "retirements": {
+            each.version: render.retirement(each.retirement) for each in retired if each.retirement
+        },
+        "downloads": {},
+    }
+
+
+async def _read_metadata(mirror: Mirror, row: CachedFile) -> dict[str, object]:
+    body = await mirror.verified.read(row)
+    return (await asyncio.to_thread(tarball.read_metadata, body)).metadata
+
+
+def _text(metadata: dict[str, object], key: str) -> str | None:
+    return value if isinstance(value := metadata.get(key), str) else None
+
+
+def _texts(metadata: dict[str, object], key: str) -> list[str]:
+    values = value if isinstance(value := metadata.get(key), list) else [value]
+    return [each for each in values if isinstance(each, str)]
+
+
+def _is_web_url(url: object) -> bool:
+    return isinstance(url, str) and url.startswith(("https://", "http://"))
