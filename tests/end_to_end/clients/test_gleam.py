@@ -18,14 +18,12 @@ import pytest
 
 from tests import programs
 from tests.end_to_end.support.clean import Machine
+from tests.end_to_end.support.gleam import BEGIN, HOSTS, copy_with_key
 from tests.hexhub.http import certificates
 from tests.support.node import RunningNode
 from tests.support.own_network import own_network
 
 pytestmark = pytest.mark.subject("clients")
-
-BEGIN, END = b"-----BEGIN PUBLIC KEY-----", b"-----END PUBLIC KEY-----"
-HOSTS = ("hex.pm", "repo.hex.pm")
 
 
 class NodeWithTls(RunningNode):
@@ -59,7 +57,7 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
         node = NodeWithTls(tmp_path, settings)
         try:
             node.create_user("mara")
-            _trusting(node.command("public-key").encode(), tmp_path / "bin" / "gleam")
+            copy_with_key(node.command("public-key").encode(), tmp_path / "bin" / "gleam")
             variables = {
                 "PATH": f"{tmp_path / 'bin'}:{os.environ['PATH']}",
                 "GLEAM_CACERTS_PATH": str(certificate),
@@ -71,17 +69,6 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
         finally:
             node.stop()
         assert "Traceback" not in node.log_text()
-
-
-def _trusting(public_key: bytes, copy: Path) -> None:
-    """Copy the program with another public key for hex.pm's."""
-    program = Path(shutil.which("gleam") or "").read_bytes()
-    start = program.index(BEGIN)
-    end = program.index(END, start) + len(END)
-    assert end - start == len(public_key)
-    copy.parent.mkdir()
-    copy.write_bytes(program[:start] + public_key + program[end:])
-    copy.chmod(0o755)
 
 
 def _project(folder: Path, name: str, code: str) -> None:
