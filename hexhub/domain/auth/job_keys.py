@@ -124,7 +124,9 @@ def owner_problem(view: View, row: Publisher, now: datetime) -> str | None:
     if owner is None or (owner.level != "full" and view.get(Organization, name) is None):
         return f"{name}, who added this publisher, is no longer a full owner: add it again"
     user = view.get(User, name)
-    if user is None or sso_confirmation.has_access(view, user, now):
+    # An operator's publisher acts for an arbitrary owner, whose SSO block does not concern it.
+    is_own = row.created_by == row.acts_for
+    if user is None or sso_confirmation.has_access(view, user, now if is_own else None):
         return None
     if user.disabled:
         return f"{name}, who added this publisher, is suspended: another owner must add it again"

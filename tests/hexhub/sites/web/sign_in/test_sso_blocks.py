@@ -82,6 +82,19 @@ async def test_a_cached_download_ends_at_the_creators_deadline(node, ci):
     assert (await job.get(TARBALL)).status == 200
 
 
+async def test_an_operators_publisher_outlasts_the_block_of_an_owner(node, mara):
+    async with issuing() as issuer:
+        await operate(node.hub, issuers.add, "ci", issuer.url, "github")
+        await mara.publish(package("side"))
+        claim = ("--claim", "repository=acme/core")
+        done = await node("publisher", "add", "side", "--issuer", "ci", *claim)
+        assert done.code == 0, done
+        node.hub.clock.advance(9 * DAY)
+        assert await status_of(mara) == 403
+        job = await Job(node.hub, issuer).key()
+        assert (await job.publish(package("side", "2.0.0"))).status == 201
+
+
 async def test_a_transfer_does_not_give_a_stopped_publisher_to_the_organization(node, ci, mara):
     body = {"level": "full", "transfer": True}
     assert (await mara.put("/api/packages/side/owners/acme", body)).status == 204
