@@ -19,7 +19,11 @@ from hexhub.formats.text.control_characters import for_terminal
 
 BULK_TIMEOUT_S = 600.0
 AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier refresh tokens."
-AFTER_REPLACEMENT = "Their earlier groups apply until they link, or you run `hexhub sso prune`."
+AFTER_REPLACEMENT = (
+    "Their earlier groups apply until they link, or you run `hexhub sso prune`.\n"
+    "To link, a user without a password needs a password reset by email, or a link from "
+    "`hexhub user password NAME`. `hexhub sso status` shows any deadlines."
+)
 
 
 @click.group("sso", cls=CommandGroup, target=HUB_WIDE)
