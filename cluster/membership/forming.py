@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, Protocol
@@ -51,7 +51,7 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
     """Join an existing cluster; else form one once enough fresh nodes have promised."""
     settings = node.settings
     directory, name, expect = settings.directory, settings.name, settings.expect
-    discovery = settings.discovery
+    discovery, logged = settings.discovery, deque[str](maxlen=4)
     while True:
         peers = [] if discovery is None else await discovery.peers()
         fresh, clusters, unconfirmed = await query_peers(membership, peers, node.address)
@@ -65,14 +65,14 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
             node.waits_for = reason
         elif clusters:
             (member,) = clusters
-            reported = node.waits_for
             node.waits_for = f"the data of the cluster at {format_address(member)}"
             try:
                 await node.join(member)
                 return
             except (ClusterError, OSError, TimeoutError) as error:
                 node.waits_for = f"the cluster at {format_address(member)}: {error}"
-                if not reported.endswith(f": {error}"):
+                if str(error) not in logged:  # members may refuse with alternating reasons
+                    logged.append(str(error))
                     log.warning("failed to join the cluster: %s", error)
         elif settings.replica:
             node.waits_for = "a cluster to join as a replica"

@@ -195,6 +195,7 @@ class SourceClient:
         payload = await self._signed("names")
         if payload is None:
             reason = f" (the source reports: {self._refusal})" if self._refusal else ""
+            reason += "" if self.place.key else ". For a private one, specify --key-file FILE"
             raise SourceUnavailable(
                 f"there is no such repository, or the key may not read it{reason}"
             )

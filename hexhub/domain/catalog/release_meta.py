@@ -11,7 +11,7 @@ import msgspec
 
 from cluster import View
 from hexhub.domain.core import audit
-from hexhub.formats.packages.version import sort_key
+from hexhub.formats.packages.version import is_stable, sort_key
 from hexhub.schema import AuditRecord, Package, PackageMeta, Release
 
 RECORDS_MAX = 4_000
@@ -23,7 +23,11 @@ def after_publishing(view: View, package: Package, version: str, meta: PackageMe
     if meta == package.meta:
         return meta
     key, releases = sort_key(version), view.scan(Release, package.repository, package.name)
-    return package.meta if any(sort_key(each.version) > key for each in releases) else meta
+    higher = [each.version for each in releases if sort_key(each.version) > key]
+    if higher and is_stable(version) and not any(map(is_stable, higher)):
+        # A pre-release of the next major version must not freeze the description.
+        return msgspec.structs.replace(meta, licenses=package.meta.licenses)
+    return package.meta if higher else meta
 
 
 def after_deleting(view: View, package: Package, deleted: Release) -> PackageMeta:
@@ -32,7 +36,10 @@ def after_deleting(view: View, package: Package, deleted: Release) -> PackageMet
     highest = max(remaining, key=lambda each: sort_key(each.version), default=None)
     # Before 0.11.0, the most recent upload set the description and links, even a backport.
     was_last = all(each.content_date <= deleted.content_date for each in remaining)
-    is_backport = highest and sort_key(deleted.version) < sort_key(highest.version)
+    higher = [
+        each.version for each in remaining if sort_key(each.version) > sort_key(deleted.version)
+    ]
+    is_backport = any(map(is_stable, higher)) if is_stable(deleted.version) else bool(higher)
     if is_backport and not (deleted.meta is None and was_last):
         return package.meta
     found = _find(view, package, highest) if highest else None

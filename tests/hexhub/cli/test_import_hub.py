@@ -147,6 +147,7 @@ async def test_importing_a_private_organization_requires_a_key(two: ImportHubs) 
     done, _ = await two(*where)
     assert done.code == 1
     assert "no such repository, or the key may not read it" in done.err
+    assert "specify --key-file" in done.err
     done, report = await two(*where, *two.key_file(two.mara.authorization))
     assert (done.code, report["counts"]["release imported"]) == (0, 1), done
     assert two.mara.authorization is not None
