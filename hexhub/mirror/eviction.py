@@ -15,10 +15,11 @@ from hexhub.derived import time_slices
 from hexhub.domain.operations import cached_files
 from hexhub.errors import Unavailable
 from hexhub.formats.repository import resource_path
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.quota import HEADROOM_SHARE, READ_AHEAD_SHARE, Quota
-from hexhub.mirror.cache.totals import CacheTotals, group_of
+from hexhub.mirror.cache.totals import TARBALLS, CacheTotals, group_of
 from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
@@ -198,7 +199,17 @@ class Eviction:
             return
 
         def is_needed(row: CachedFile) -> bool:
-            return row.path in selected or self._usage.includes(row)
+            if row.path in selected or self._usage.includes(row):
+                return True
+            # The latest tarball of a package in use identifies its series, however old it is.
+            folder, name = group_of(row.path)
+            if (
+                folder != TARBALLS
+                or entry_path(name) not in selected
+                or not self._usage.last_request(row)
+            ):
+                return False
+            return row.path in (tarball_path(name, each) for each in self._usage.versions(name))
 
         before = (await self.measure()).used
         await self._evict_selected(self._select(int(quota.limit * HEADROOM_SHARE), is_needed))

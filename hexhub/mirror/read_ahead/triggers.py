@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, MutableMapping, Set
 from contextvars import Context
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import compress, starmap
 
+from cachetools import LRUCache
+
 from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository.resolution import ANY
-from hexhub.formats.repository.resource_path import entry_path, tarball_path
+from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.background.expiry import Expiry
 from hexhub.mirror.background.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -37,6 +39,7 @@ from hexhub.runtime.task_runner import Task, for_each
 REPEAT_AFTER = timedelta(days=1)
 CONCURRENCY = 4
 CLIENT_WALKS_MAX = 200
+RESULTS_MAX = 5000
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,8 +48,8 @@ class _Finished:
 
     selected: tuple[str, ...]
     """Interned paths, because most packages have dependencies in common."""
-    versions: list[str]
-    """The package's releases in use."""
+    versions: int
+    """A hash of the package's releases in use."""
     rules: int
     until: datetime
     is_postponed: bool
@@ -140,7 +143,7 @@ class ReadAhead:
             return
         is_expiry_due = await self._expiry.is_due()
         needs_room = self._queue.has_read_ahead and self._eviction.needs_headroom
-        follow = partial(self._walk, {}, must_select=is_expiry_due or needs_room)
+        follow = partial(self._walk, LRUCache(RESULTS_MAX), must_select=is_expiry_due or needs_room)
         await for_each(await self._due(names), follow, CONCURRENCY)
         if (is_expiry_due or needs_room) and self._finished.keys() == names:
             selected = await self._selected()
@@ -149,7 +152,7 @@ class ReadAhead:
             if is_expiry_due:
                 await self._expiry.run(selected)
             if needs_room:  # the walks that waited for room continue now
-                follow = partial(self._walk, {}, must_select=False)
+                follow = partial(self._walk, LRUCache(RESULTS_MAX), must_select=False)
                 await for_each(await self._due(names), follow, CONCURRENCY)
 
     async def _selected(self) -> set[str]:
@@ -169,7 +172,9 @@ class ReadAhead:
         has_room = not self._queue.space.lack(is_fill=False, counts_for_quota=True)
 
         def is_due(name: str, walk: _Finished) -> bool:
-            is_used_differently = name in changed and walk.versions != self._usage.versions(name)
+            is_used_differently = name in changed and walk.versions != hash(
+                (*self._usage.versions(name),)
+            )
             if is_used_differently or (entries and not entries.isdisjoint(walk.selected)):
                 self._finished[name] = walk = replace(walk, until=now)
             is_outdated = walk.until <= now or walk.rules != self._rules.changes
@@ -181,7 +186,9 @@ class ReadAhead:
         backlog |= {name: name not in changed for name in sorted(names - self._finished.keys())}
         return sorted(backlog, key=backlog.__getitem__)
 
-    async def _walk(self, results: dict[Step, Result], name: str, *, must_select: bool) -> None:
+    async def _walk(
+        self, results: MutableMapping[Step, Result], name: str, *, must_select: bool
+    ) -> None:
         """With `must_select`, walk through the cached files even if no download is possible."""
         if not (must_select or self._queue.can_read_ahead):
             return
@@ -190,14 +197,13 @@ class ReadAhead:
         if self._index.get(entry_path(name)) is not None:
             await walk.run(name, _requirements(versions))
         await self._expiry.retain(walk.selected)
-        # The quota must not evict the tarballs that identify the series.
-        selected = dict.fromkeys([entry_path(name), *(tarball_path(name, v) for v in versions)])
-        for path, checksum in (selected := selected | walk.selected).items():
+        selected = {entry_path(name): None} | walk.selected
+        for path, checksum in selected.items():
             if path.startswith(ENTRIES) and self._checksums.setdefault(path, checksum) != checksum:
                 self._checksums[path] = None
         until = min([*walk.deadlines, self._now() + REPEAT_AFTER])
         paths = tuple(map(sys.intern, selected))
-        self._finished[name] = _Finished(paths, versions, rules, until, walk.is_postponed)
+        self._finished[name] = _Finished(paths, hash((*versions,)), rules, until, walk.is_postponed)
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, MutableMapping
 from datetime import datetime
 
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ class Walk:
     def __init__(
         self,
         steps: Steps,
-        results: dict[Step, Result],
+        results: MutableMapping[Step, Result],
         *,
         with_tarballs: bool,
         only_new: bool = False,

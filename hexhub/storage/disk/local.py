@@ -20,6 +20,7 @@ import secrets
 import shutil
 import threading
 import time
+from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -27,8 +28,6 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import ParamSpec, Protocol, TypeVar
-
-from cachetools import FIFOCache
 
 from cluster import DataInUse
 from hexhub.errors import NotFound
@@ -114,10 +113,10 @@ class StoredBlob(LocalBlob):
 
 
 class _ChecksumCache:
-    """A bounded map that the storage threads share. cachetools itself is not thread-safe."""
+    """A bounded map that the storage threads share. A `FIFOCache` needs twice the memory."""
 
     def __init__(self, size_max: int) -> None:
-        self._cache: FIFOCache[bytes, int] = FIFOCache(size_max)
+        self._cache, self._size_max = OrderedDict[bytes, int](), size_max
         self._lock = threading.Lock()
 
     def __contains__(self, checksum: bytes) -> bool:
@@ -130,6 +129,9 @@ class _ChecksumCache:
     def add(self, checksum: bytes, value: int = 0) -> None:
         with self._lock:
             self._cache[checksum] = value
+            self._cache.move_to_end(checksum)
+            if len(self._cache) > self._size_max:
+                self._cache.popitem(last=False)
 
     def discard(self, checksum: bytes) -> None:
         with self._lock:

@@ -85,9 +85,9 @@ async def test_a_backport_describes_the_package_only_once_it_is_the_highest_vers
 async def test_a_higher_prerelease_does_not_freeze_the_description(mara):
     await mara.publish(package("core", "2.0.0-rc.1", description="The next one"))
     await publish(mara, "1.2.0")
-    assert (await mara.get("/api/packages/core")).json["meta"]["description"] == "About 1.2.0"
+    assert (await mara.get("/api/packages/core")).value["meta"]["description"] == "About 1.2.0"
     await mara.delete("/api/packages/core/releases/1.2.0")
-    assert (await mara.get("/api/packages/core")).json["meta"]["description"] == "The next one"
+    assert (await mara.get("/api/packages/core")).value["meta"]["description"] == "The next one"
 
 
 async def test_a_reverted_backport_of_an_earlier_hexhub_leaves_no_metadata(hub, mara):
