@@ -12,7 +12,7 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 
 from cluster import View
 from hexhub.derived.active_rules import ActiveRules
@@ -207,13 +207,16 @@ class UpstreamVerdicts:
             has_licenses = newest.licenses is not None
             each_known = (own.get(one.version, one.licenses) for one in package.releases[::-1])
             other = next((each for each in each_known if each is not None), None)
+            stored = self._newest_stored(package) if other is None else []
             try:
                 # A slow new release must not hold up the builds of a cached one.
-                fallback = await self._own(known.name, newest, download, patient=other is None)
+                patient = other is None and not stored
+                fallback = await self._own(known.name, newest, download, patient=patient)
             except HubError as failure:
                 error = failure
             if fallback is None and (error is not None or not download):
-                fallback = other
+                read = await self._licenses.cached(known.name, stored)
+                fallback = next(iter(read.values()), other)
                 # Another release's license is a final answer if no retry can do better.
                 if fallback is None or not self._upstream.settings.offline:
                     guessed = frozenset(each.version for each in unknown)
@@ -230,6 +233,12 @@ class UpstreamVerdicts:
                     blocked[version] = verdict
         until = self._until(known, next_expiry(blocked), has_licenses=has_licenses)
         return PackageVerdicts(blocked, unchecked, error if unchecked else None, until)
+
+    def _newest_stored(self, package: wire.RegistryPackage) -> list[wire.RegistryRelease]:
+        """Return the release, if any, that replaces a stand-in whose tarball is unavailable."""
+        name, releases = package.name, reversed(package.releases)
+        stored = (each for each in releases if self._index.get(tarball_path(name, each.version)))
+        return list(islice((each for each in stored if not self.is_denied(name, each.version)), 1))
 
     async def _request_license(self, known: KnownPackage, version: str) -> None:
         """An export must have the tarball that a license rule needs, even if it was read ahead.

@@ -46,3 +46,17 @@ async def test_a_denied_release_is_no_stand_in(world, node):
     await follow(world, node)
     assert list(await releases(node.hub.nobody, "/repo/packages/big")) == VERSIONS[:-1]
     assert "tarballs/big-1.0.8.tar" not in downloads(world)
+
+
+@pytest.mark.parametrize("cause", ["outage", "offline"])
+async def test_a_stored_release_replaces_an_unavailable_stand_in(world, node, monkeypatch, cause):
+    publish(world)
+    await follow(world, node)
+    await mirror_of(node).eviction.evict_path("tarballs/big-1.0.8.tar")
+    world.upstream.statuses = dict.fromkeys(world.upstream.files, 503)
+    if cause == "offline":
+        node = await world.start("hub", offline="true")
+    await add_rules(node, "license deny AGPL-*")
+    paths = record_reads(node, monkeypatch)
+    assert set(await releases(node.hub.nobody, "/repo/packages/big")) >= set(VERSIONS[:-1])
+    assert paths == {"tarballs/big-1.0.7.tar"}
