@@ -358,6 +358,7 @@ class Mirror:
         await self.read_ahead.close()
         self.complete.coverage.close()
         self.names.close()
+        self.search.close()
         await self.cache.close()
         await self.facts.close()
         await self.totals.close()

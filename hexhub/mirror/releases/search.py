@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import takewhile
 from urllib.parse import urlencode
 
@@ -22,6 +23,7 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.signed_files import SignedFiles
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
+from hexhub.runtime.single_flight import SingleFlight
 
 CACHED_MAX = 200
 FRESH = timedelta(seconds=60)
@@ -48,6 +50,9 @@ class UpstreamSearch:
         self._files = files
         self._names = names
         self._cached: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(CACHED_MAX)
+        self._running = SingleFlight[list[dict[str, object]]]()
+        """A request outlasts an impatient caller, because only its success ends a known outage."""
+        self._has_failed = False
 
     async def find(
         self,
@@ -72,13 +77,21 @@ class UpstreamSearch:
                     # Report an outage as any other search would, so that it does not reveal the name.
                     upstream = self._upstream
                     down = upstream.settings.offline or upstream.circuits["api"].state != "closed"
-                    return SearchResult(unavailable=down or outage_wait_s is not None)
-                found = [each for query in queries for each in await self._page(query)]
+                    return SearchResult(unavailable=down or self._has_failed or bool(outage_wait_s))
+                found = []
+                for query in queries:
+                    found += await self._running.run(query, partial(self._page, query))
         except (HubError, TimeoutError):
             earlier = takewhile(bool, (self._cached.get(query, (None, []))[1] for query in queries))
             found, unavailable = [each for page in earlier for each in page], True
+        self._has_failed = unavailable
         hidden = self._names.withheld_among(str(each["name"]) for each in found)
         return SearchResult([each for each in found if each["name"] not in hidden], unavailable)
+
+    def close(self) -> None:
+        """Cancel the running requests."""
+        for task in self._running.tasks():
+            task.cancel()
 
     async def _page(self, query: str) -> list[dict[str, object]]:
         known = self._cached.get(query)

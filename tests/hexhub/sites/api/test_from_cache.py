@@ -17,6 +17,7 @@ from tests.hexhub.mirror.complete.fills import FILES, configure, filled, follow
 from tests.hexhub.mirror.read_ahead.walks import adjust, install, mirror_of, request
 from tests.hexhub.mirror.release_checks import add_rules, releases
 from tests.hexhub.packages import package
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
 
@@ -171,3 +172,26 @@ async def test_only_pre_releases_and_unsafe_links(world, node):
     assert (about["latest_version"], about["latest_stable_version"]) == ("0.1.0-rc.1", None)
     assert about["configs"]["mix.exs"] == '{:beta_app, "~> 0.1.0-rc.1", hex: :beta}'
     assert about["meta"]["links"] == {"Home": "https://example.org"}
+
+
+async def test_a_slow_search_ends_a_known_outage(world, node):
+    async def respond(_):
+        await is_sent.wait()
+        return Response(text='[{"name": "aspen"}]', content_type="application/json")
+
+    is_sent, circuit = asyncio.Event(), mirror_of(node).upstream.circuits["api"]
+    world.upstream.statuses["/api/packages"] = 500
+    await node.hub.nobody.get(SEARCH)
+    assert circuit.last_error
+    world.upstream.outage = respond
+    assert (await mirror_of(node).search.find("as", outage_wait_s=0.01)).unavailable
+    is_sent.set()
+    await eventually(lambda: circuit.last_error is None)
+
+
+async def test_a_withheld_search_has_the_headers_of_any_other_after_a_403(world, node):
+    assert (await node("package", "reserve", "secret_x")).code == 0
+    world.upstream.statuses["/api/packages"] = 403
+    for text in ("as", "secret_x"):
+        response = await node.hub.nobody.get(f"/api/packages?search={text}")
+    assert response.headers[ORIGIN] == "cache"
