@@ -153,6 +153,8 @@ class Core(SyncObj):  # type: ignore[misc]
         self._SyncObj__setState(pysyncobj.syncobj._RAFT_STATE.LEADER)
         index = self._SyncObj__noopIDx = self._raft.journal.last_index + 1
         self._SyncObj__lastResponseTime.clear()
+        # A parked member would resume an earlier term's transfer, whose chunks it may have ignored.
+        self._parked.clear()
         for node in self.otherNodes:
             self._SyncObj__raftNextIndex[node] = index
             self._SyncObj__raftMatchIndex[node] = 0

@@ -186,6 +186,22 @@ def test_a_reelected_leader_does_not_resume_the_transfer_of_its_earlier_term(wor
     assert world.leader().member == leader
 
 
+def test_a_leader_reelected_with_an_unchanged_log_restarts_its_transfer(world, behind):
+    """The receiver has entered a later term, and ignores the chunks that were on their way."""
+    leader, follower, third = behind
+    world.crash(third)
+    world.start(follower)
+    wait_for_transfer(world, follower)
+    world.network.delayed.add((leader, follower))
+    wait(world, 0.2)
+    term = world.leader().term
+    for member, other in ((follower, leader), (leader, follower)):
+        world.execute(member, world.running[member].unseat, other, term + 1)
+    world.network.repair()
+    require_commit(world, 5)
+    assert world.leader().member == leader
+
+
 def test_an_obsolete_transfer_does_not_block_the_next(world, ids):
     leader, follower, third = ids
     world.network.delayed.add((follower, leader))
