@@ -20,6 +20,7 @@ DATA = "data.mdb"
 
 ReadOnlyHandler = Callable[[], bool]
 """Called when the disk has become read-only; waits, and returns whether to try again."""
+CORRUPT = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.BadTxnError)
 _FULL = ("No space left", "File too large", "Disk quota exceeded")
 _READ_ONLY = "Read-only file system"
 
@@ -281,6 +282,11 @@ def translate_write_errors() -> Iterator[None]:
         yield
     except lmdb.MapFullError:
         raise
+    except CORRUPT as error:
+        raise DiskFailed(
+            f"a database page is damaged ({error}): check the disk, and start the node again "
+            "to rebuild its tables"
+        ) from error
     except (lmdb.Error, OSError) as error:
         if any(word in str(error) for word in _FULL):
             raise DiskFull(f"the disk is full: {error}") from error

@@ -11,12 +11,12 @@ import lmdb
 from cluster.errors import Damaged
 from cluster.storage import state_machine
 from cluster.storage.environment import (
+    CORRUPT,
     DATA,
     Environment,
 )
 from cluster.storage.state_machine import Space
 
-_CORRUPT = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.BadTxnError)
 """LMDB reports damage to the page that lists the databases only as a failed transaction."""
 
 
@@ -48,7 +48,7 @@ class RowReader:
         self._count_read()
         try:
             return self._txn.get(key, db=self._rows)
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def _report(self, error: lmdb.Error) -> Damaged:
@@ -74,7 +74,7 @@ class RowReader:
                         if item[0] < start:
                             return
                         yield item
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
@@ -87,14 +87,14 @@ class RowReader:
                         if key >= stop:
                             break
                         changes.append(row[:8])  # big-endian, so byte order is numeric order
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
     def _read_meta(self, key: bytes) -> bytes:
         try:
             return self._txn.get(key, db=self._meta) or b""
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def applied(self) -> int:
@@ -114,7 +114,7 @@ class RowReader:
         try:
             with self._txn.cursor(self._meta) as cursor:
                 return list(cursor.iternext())
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def history(self) -> bytes:
@@ -122,14 +122,14 @@ class RowReader:
         try:
             with self._txn.cursor(self._recent) as cursor:
                 return b"".join(cursor.item()) if cursor.last() else b""
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def follows(self, history: bytes) -> bool:
         """Whether `history` identifies one of the recently applied entries."""
         try:
             return len(history) > 8 and self._txn.get(history[:8], db=self._recent) == history[8:]
-        except _CORRUPT as error:
+        except CORRUPT as error:
             raise self._report(error) from None
 
     def leave(self) -> None:

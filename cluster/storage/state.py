@@ -154,7 +154,7 @@ class State:
             window.record()
 
     def open_window(self) -> Window:
-        """Pin the current rows and those after each later entry. Raises CheckInterrupted.
+        """Pin the current rows and those after each later entry. Raises like `check`.
 
         Waits for a commit in progress. The caller must call `close_window`.
         """
@@ -166,6 +166,7 @@ class State:
             window.record()
         if window.newest < 0:
             self.close_window(window)
+            self.check()  # the applied index may be on a damaged page
             raise CheckInterrupted
         return window
 

@@ -8,16 +8,17 @@ import os
 import random
 import shutil
 
+import lmdb
 import msgspec
 import pytest
 
-from cluster import ClusterError, Damaged, restore
+from cluster import ClusterError, Damaged, DiskFailed, restore
 from cluster.consensus import snapshots
 from cluster.consensus.divergence import Divergence
 from cluster.export import Exporter
 from cluster.maintenance import damaged_tables
 from cluster.storage import file_check
-from cluster.storage.environment import Environment
+from cluster.storage.environment import Environment, translate_write_errors
 from cluster.storage.rows import RowReader
 from cluster.storage.state import CHECKSUM
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
@@ -167,6 +168,18 @@ async def test_a_read_of_the_damaged_schema_reports_the_damage(filled, data):
     with pytest.raises(Damaged, match="is damaged"):
         _ = filled.store.schema_number
     await filled.integrity.damage_found.wait()
+
+
+async def test_a_comparison_that_cannot_read_the_applied_index_reports_the_damage(filled, data):
+    zero_pages(state_file(data), b"recent")
+    with pytest.raises(Damaged, match="is damaged"):
+        await filled.integrity.compare()
+    await filled.integrity.damage_found.wait()
+
+
+def test_a_write_to_a_damaged_page_names_the_damage():
+    with pytest.raises(DiskFailed, match="page is damaged"), translate_write_errors():
+        raise lmdb.CorruptedError("MDB_CORRUPTED")
 
 
 async def test_a_bad_copy_does_not_replace_the_snapshot(filled, data, monkeypatch):
