@@ -39,7 +39,7 @@ from hexhub.domain.core import settings
 from hexhub.domain.core.objects import describe_irreplaceable
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed, signing_key
-from hexhub.schema import empty_node, schema
+from hexhub.schema import CachedFile, empty_node, schema
 
 CHUNK = 1 << 20
 S = TypeVar("S", Header, Manifest)
@@ -66,6 +66,8 @@ class Summary:
     labels: dict[str, str] = field(default_factory=dict)
     """The release of each missing object."""
     omitted_at_creation: int | None = None
+    fill_bytes: int = 0
+    """The size of the complete mirror's own files, which a restored hub downloads again."""
 
     @property
     def lost_files(self) -> int:
@@ -81,6 +83,7 @@ class Summary:
         return replace(
             self,
             labels=labels,
+            fill_bytes=sum(row.size for row in view.scan(CachedFile) if row.is_fill),
             missing=tuple(each for each in self.missing if each not in cached),
             omitted=tuple(sorted(cached.union(self.omitted))),
             unreadable=tuple(each for each in self.unreadable if each not in cached),

@@ -23,6 +23,7 @@ from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.strictness import BACKUP_KEEP
+from hexhub.formats.text import byte_counts
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
 from hexhub.storage.disk.local import find_missing
@@ -74,6 +75,8 @@ class Restore:
             if self.replace and not self.dry_run:
                 _require_stopped(self.node)
             checked = await self._verify(backup)
+            if self.replace:
+                _warn_about_second_mirror(config, checked)
             if self.dry_run:
                 return checked
             if self.replace:
@@ -218,6 +221,25 @@ def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> No
         )
 
 
+def _warn_about_second_mirror(config: Config, backup: read.Summary) -> None:
+    """`_set_aside` moves a storage directory inside DATA_DIR, unless the backup relies on it."""
+    is_moved = _has_default_storage(config) and not backup.header.tables_only
+    if backup.fill_bytes and is_moved and config.storage_path.exists():
+        warn(
+            f"the complete mirror ({byte_counts.size(backup.fill_bytes)}) will need its space twice: "
+            "the previous files are retained, and the node downloads them again. Delete "
+            f"{config.data_dir / replacement.PREFIX}* once you have checked the restored hub"
+        )
+
+
+def _has_default_storage(config: Config) -> bool:
+    return (
+        config.storage_type == "local"
+        and config.sources["storage_path"] == DEFAULT
+        and mount_point(config.storage_path) == mount_point(config.data_dir)
+    )
+
+
 async def _check_destination(config: Config, backup: read.Summary) -> None:
     """Fail while the previous data is still in place, if the backup could not be written."""
     from hexhub.node.wiring import components
@@ -233,11 +255,7 @@ async def _check_destination(config: Config, backup: read.Summary) -> None:
         finally:
             await bucket.close()
     # Any other storage stays in place, and may already have the objects.
-    writes_everything = backup.header.tables_only or (
-        config.storage_type == "local"
-        and config.sources["storage_path"] == DEFAULT
-        and mount_point(config.storage_path) == mount_point(config.data_dir)
-    )
+    writes_everything = backup.header.tables_only or _has_default_storage(config)
     needed = backup.size if writes_everything else min(backup.size, DISK_BAD)
     if config.data_dir.exists():
         free = shutil.disk_usage(config.data_dir).free

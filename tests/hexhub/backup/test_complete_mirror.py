@@ -60,6 +60,17 @@ async def test_a_backup_in_a_directory_omits_the_fill(tmp_path, kind):
     await assert_restored(local, tmp_path, 2)
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("is_fill", [True, False])
+async def test_replacing_a_complete_mirror_warns_about_its_space(tmp_path, is_fill):
+    async with operated(tmp_path / "new", SECRET_KEY_BASE=SECRET) as node:
+        await cache_file(node.hub, FILLED, is_fill=is_fill)
+        archive = await backup(node.hub, tmp_path / "archive", passphrase=None)
+    for options in (("--dry-run",), ()):
+        output = await LocalSite(node, archive).offline("restore", "--replace", *options)
+        assert (output.code, "(11 kB) will need its space twice" in output.err) == (0, is_fill)
+
+
 async def test_a_backup_in_a_bucket_includes_a_file_once_it_is_requested(site):
     await cache_file(site.node.hub, FILLED, is_fill=True)
     name = hashlib.sha256(FILLED).hexdigest()
