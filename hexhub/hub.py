@@ -61,7 +61,6 @@ from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.copying.backlog import Backlogs
-from hexhub.storage.disk.space_forecast import SpaceForecast
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks.clock_skew import ClockSkew
@@ -224,7 +223,6 @@ class FileServices:
     """Thread pool for archive processing. Small, to bound memory and CPU use."""
     collector: GarbageCollector
     integrity: StorageIntegrity
-    space: SpaceForecast = field(default_factory=SpaceForecast)
     migration: StorageMigration | None = None
     """Also verifies that the members share their storage. None without a cluster port."""
 

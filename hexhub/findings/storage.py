@@ -12,9 +12,7 @@ from hexhub.storage.ownership.storage_ownership import advise_detached
 CLAIM = "if no other cluster uses this storage, run `{}`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
 SHARE = "see docs/reference/storage.md#shared-storage-in-a-cluster"
-FREE = (
-    "set HEXHUB_MIRROR_QUOTA and run `hexhub storage sweep --older-than 1`, or enlarge the volume"
-)
+FREE = "enlarge the volume, or free up space on it"
 PERMISSIONS = "check the disk, and the owner and permissions of the files in the storage"
 REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage sweep`"
 
@@ -58,7 +56,7 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
     else:
         yield Finding(about, "ok", "enabled; no other cluster uses this storage")
     if warning := status.get("space_warning"):
-        yield Finding("disk", "bad", warning, "enlarge the volume, or free up space on it")
+        yield Finding("disk", "bad", warning, FREE)
     if status.get("caching_paused"):
         yield Finding(
             "storage",

@@ -5,6 +5,8 @@ Listing a directory is free, and operators delete files in it, so no run relies 
 
 from __future__ import annotations
 
+import asyncio
+import shutil
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -30,12 +32,15 @@ from hexhub.backup.schedules.directory_archives import minimum_size
 from hexhub.derived import table_scans
 from hexhub.domain.operations.backups import Outcome, outcomes
 from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
+from hexhub.formats.text import byte_counts
 from hexhub.runtime.task_runner import for_each
 from hexhub.storage.disk.marker_files import NO_SPACE
-from hexhub.storage.disk.space_forecast import SpaceForecast
 
 CHECK_CONCURRENCY = 2
 """Leaves threads for the health probe and the ownership markers."""
+FREE_BYTES_MIN = 128 << 20
+FREE_SHARE = 0.2
+"""With this much of the volume free, even a large backup causes no warning."""
 
 
 @dataclass(kw_only=True)
@@ -48,14 +53,15 @@ class IncrementalDirectorySchedule(DirectorySchedule):
     _intact: ChecksumSet = field(default_factory=ChecksumSet)
     """The blobs that were checked since `_check_began_at`, so that a retry resumes the check."""
     _check_began_at: datetime | None = None
-    _space: SpaceForecast = field(default_factory=SpaceForecast)
 
     async def forecast_space(self, source: write.Source) -> str | None:
-        with source.node.store.view() as view:  # unlike the samples, this survives a restart
+        with source.node.store.view() as view:
             size = max((each.size for each in outcomes(view).values()), default=0)
         with suppress(FileNotFoundError):  # the first backup creates the directory
-            now = source.clock.monotonic()
-            return await self._space.check(self.folder, now, expected=2 * size) or None
+            usage = await asyncio.to_thread(shutil.disk_usage, self.folder)
+            # A FUSE mount that reports no size gets no warning.
+            if usage.free < min(max(2 * size, FREE_BYTES_MIN), usage.total * FREE_SHARE):
+                return f"{self.folder} has space for only {byte_counts.size(usage.free)} more"
         return None
 
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:

@@ -24,6 +24,7 @@ from typing import NamedTuple
 from cluster.files import free_bytes
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import StorageFull
+from hexhub.formats.text import byte_counts
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Spooled
 
@@ -33,6 +34,8 @@ PUBLISHING_ROOM_MAX = 256 << 20
 """The space that caches leave for publishing. On a small volume, it is a quarter."""
 FILL_HEADROOM_MAX = 5 << 30
 """The space that a complete mirror leaves for the packages in use. On a small volume, it is a tenth."""
+NEARLY_FULL_MAX = 1 << 30
+"""A volume is nearly full this far above the caching pause. On a small volume, it is a tenth."""
 MEASUREMENT_S = 0.5
 """How long a measurement of the free space is used."""
 
@@ -154,6 +157,14 @@ class DiskReserve:
             return UNLIMITED
         free = 0 if is_paused else self._free - self._writing - self._needed(0, Purpose.CACHE)
         return CacheRoom(free, min(FILL_HEADROOM_MAX, self._total // 10))
+
+    async def space_warning(self, evictable: int = 0) -> str | None:
+        """Describe a nearly full volume. A cache frees `evictable` bytes itself. Raises OSError."""
+        room = await self.cache_room()
+        if room.free + evictable > min(NEARLY_FULL_MAX, self._total // 10):
+            return None
+        left = byte_counts.size(max(0, self._free - self._size))
+        return f"{self._folder} has space for only {left} more"
 
     @asynccontextmanager
     async def _set_aside(self, size: int, purpose: Purpose, written: int) -> AsyncIterator[None]:

@@ -22,8 +22,13 @@ from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origi
 from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
-from hexhub.storage.backends import is_caching_paused, layers_of
-from hexhub.storage.disk.disk_reserve import caching_on_request
+from hexhub.storage.backends import (
+    fetches_on_demand,
+    is_caching_paused,
+    layers_of,
+    replica_cache_of,
+)
+from hexhub.storage.disk.disk_reserve import DiskReserve, caching_on_request
 from hexhub.storage.ownership import location_state
 from hexhub.storage.ownership.rule import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
@@ -166,17 +171,21 @@ async def describe_status(hub: Hub) -> dict[str, object]:
         "unreadable": len(hub.storage.damage.unreadable),
         "unreadable_replaced": hub.storage.damage.unreadable_replaced,
         "caching_paused": await is_caching_paused(hub.storage),
-        "space_warning": await _forecast_space(hub),
+        "space_warning": await _space_warning(hub),
     }
 
 
-async def _forecast_space(hub: Hub) -> str | None:
-    settings, now, space = hub.node.settings, hub.clock.monotonic(), hub.files.space
-    warning = await space.check(settings.directory, now, reserve=settings.disk_reserve)
-    if directory := layers_of(hub.storage).directory:
+async def _space_warning(hub: Hub) -> str | None:
+    settings, cache = hub.node.settings, replica_cache_of(hub.storage)
+    is_evicting = hub.backlogs.backfill is None or fetches_on_demand(hub.storage)
+    evictable = cache.size if cache and is_evicting else 0
+    data = DiskReserve(settings.directory, settings.disk_reserve, hub.clock)
+    warning = await data.space_warning(evictable)
+    if not warning and (directory := layers_of(hub.storage).directory):
         with suppress(FileNotFoundError):  # which is reported as a detached storage
-            warning = warning or await space.check(directory.folder, now)
-    return warning or None
+            if (volume := data.for_folder(directory.folder)) is not data:
+                return await volume.space_warning()
+    return warning
 
 
 @routes.get("/storage/sharing", allow=READ)

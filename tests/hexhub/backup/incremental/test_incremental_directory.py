@@ -126,8 +126,8 @@ async def test_a_replacement_moves_no_file_of_the_backups(site):
 
 async def test_a_filling_volume_is_a_problem_before_a_backup_fails(site, monkeypatch):
     usage = shutil.disk_usage(site.folder)
-    for used, levels in ((70, []), (79, []), (90, ["bad"])):
-        now = usage._replace(total=100 << 30, used=used << 30, free=(100 - used) << 30)
+    for free, levels in ((30 << 30, []), (129 << 20, []), (127 << 20, ["bad"])):
+        now = usage._replace(total=100 << 30, used=(100 << 30) - free, free=free)
         monkeypatch.setattr(shutil, "disk_usage", lambda _, now=now: now)
         found = check_backups(
             printed_json(await site.node("backup", "list", "--json")), site.hub.now()
