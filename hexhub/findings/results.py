@@ -108,12 +108,7 @@ class Findings:
 
     def readiness(self) -> dict[str, Readiness | None]:
         """Return the health checks of this node and the reachable members; None if unknown."""
-        node = self._health.node  # replicas do not connect to each other
-        found = dict.fromkeys(
-            each.name
-            for each in node.members()
-            if each.reachable or (node.replica and each.replica)
-        )
+        found = dict.fromkeys(each.name for each in self._health.node.members() if each.reachable)
         drained = Readiness(download=DRAINED, publish=DRAINED)
         return found | {
             n: drained if v.is_drained else v.readiness for n, v in self.vitals().items()
@@ -123,8 +118,10 @@ class Findings:
         """Return whether clients can download and publish, as this node sees it."""
         node, failures = self._health.node, self._health.verdict.failures
         voters, broken = node.voters(), {f.member for f in failures if f.work in (WRITE, STORAGE)}
+        # A load balancer's pool has the voters. The clients of a replica use its own URL.
+        pool = {self._health.name, *(() if node.replica else (each.name for each in voters))}
         return service_state.decide(
-            self.readiness(),
+            {name: each for name, each in self.readiness().items() if name in pool},
             has_quorum=node.status().quorum,
             writers=sum(each.reachable and each.name not in broken for each in voters),
             writers_min=len(voters) // 2 + 1 if self.replicates_objects() else 1,
@@ -167,7 +164,11 @@ class Findings:
         """
         found = [*check_service(self.service()), *self._own()]
         failed = {each.about for each in found if each.level == "bad"}
-        found += (replace(each, is_local=False) for each in self._of_other_members(failed))
+        has_quorum = self._health.node.status().quorum
+        for each in self._of_other_members(failed):
+            # A member that has just reconnected still reports the time of its isolation.
+            cause = "replication" if has_quorum and each.cause == "no_quorum" else each.cause
+            found.append(replace(each, is_local=False, cause=cause))
         if hide_names:
             hidden = "the details are hidden until this node reaches a leader"
             found = [

@@ -50,10 +50,11 @@ class NotReadyHandler:
             members = {self._node.settings.name: own}
             value |= service_state.decide(members, has_quorum=False).as_json()
         else:
+            seen = self._node.status()
             message = "this node is not part of a cluster yet; retry or use another node"
             if self._insider and path == "/cluster/join":
                 message = "this node joins its cluster automatically; see hexhub cluster status"
-            if (seen := self._node.status()).lacks:
+            if seen.lacks or (self._insider and seen.waits_for and not seen.duplicate_name):
                 message += f"; waiting for {cluster_members.waiting_reason(seen)}"
             if seen.duplicate_name:  # without the addresses, which are for operators
                 message += f"; several nodes have the same name; {cluster_members.RENAME_ADVICE}"

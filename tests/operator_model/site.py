@@ -122,6 +122,7 @@ class Site:
             "HEXHUB_BACKUP_KEEP": str(KEEP),
             "HEXHUB_BACKUP_PASSPHRASE_FILE": str(self.passphrase),
         }
+        self._strict_fronts = {}
         self.machines = []
         """Every node that was ever started."""
         self.voters, self.replicas, self.departed = [], [], []
@@ -131,7 +132,7 @@ class Site:
         self.publisher = Publisher(self)
 
     def open(self):
-        """Start a single node that has some history, and load balancers for the addresses of all names."""
+        """Start a single node that has some history, and nginx for the addresses of all names."""
         first = self.start_machine()
         self.voters.append(first)
         first.create_user(USER)
@@ -143,12 +144,8 @@ class Site:
         self.history.owners.add(first.cluster_id())
         until(self.history.newest, "the first scheduled backup", PATIENCE_S)
         self.history.check()
-        # nginx falls back to nodes that fail their checks, so it would hide a drained cluster.
-        self.front, self._strict_front = (
-            self._stack.enter_context(
-                front.running(program, first, self._http_ports.values(), self.folder / program)
-            )
-            for program in ("nginx", "haproxy")
+        self.front = self._stack.enter_context(
+            front.running("nginx", first, self._http_ports.values(), self.folder / "nginx")
         )
         self.publisher.start()
 
@@ -272,21 +269,45 @@ class Site:
             self._check_download(node, name, releases[name])
         return releases
 
-    def check_answers(self, *, download, publish):
-        """Assert that a client observes this through HAProxy, and that every member reports it."""
+    def publish_unread(self):
+        """Publish a release that no node has in memory, so that its download needs the storage."""
+        name = until(lambda: self.publisher.publish(self.front), "a publish succeeds", PATIENCE_S)
+        self.voters[0].command("cluster", "status", "--wait")
+        return name
+
+    def check_answers(self, *, download, publish, replicas=None, release="pkg0"):
+        """Assert that each member reports what its clients observe, and that this is expected.
+
+        The voters' clients use HAProxy, and a replica's use its own URL.
+        """
+        expected = {"voters": (download, publish), "replicas": replicas or (download, publish)}
         seen = {}
 
-        def agree():
-            status = self._strict_front.request("GET", tarball_path("pkg0"), key=self.key).status
-            seen["client"] = status == 200, bool(self.publisher.publish(self._strict_front))
-            for node in self.live():
-                state = node.state()
-                seen[node.name] = state.get("can_download"), state.get("can_publish")
-                if node in self.replicas and self.replicas[1:] and None in seen[node.name]:
-                    del seen[node.name]  # it depends on a replica, which this one cannot reach
-            return set(seen.values()) == {(download, publish)}
+        def observe(target):
+            status = target.request("GET", tarball_path(release), key=self.key).status
+            return status == 200, bool(self.publisher.publish(target))
 
-        until(agree, lambda: f"download is {download} and publish is {publish}: {seen}", PATIENCE_S)
+        def agree():
+            seen["voters", "client"] = observe(balancer)
+            for node in self.live():
+                pool, state = "replicas" if node in self.replicas else "voters", node.state()
+                seen[pool, node.name] = state.get("can_download"), state.get("can_publish")
+                if node in self.replicas:
+                    seen[pool, f"client of {node.name}"] = observe(node)
+            return all(answers == expected[pool] for (pool, _), answers in seen.items())
+
+        balancer = self._front_of_voters()
+        until(agree, lambda: f"the answers are {expected}: {seen}", PATIENCE_S)
+
+    def _front_of_voters(self):
+        """Return HAProxy for every address but the replicas'. nginx would hide a drained cluster."""
+        replicas = {each.name for each in self.replicas}
+        ports = tuple(port for name, port in self._http_ports.items() if name not in replicas)
+        if ports not in self._strict_fronts:
+            folder = self.folder / f"haproxy-{len(self._strict_fronts)}"
+            running = front.running("haproxy", self.live(self.voters)[0], ports, folder)
+            self._strict_fronts[ports] = self._stack.enter_context(running)
+        return self._strict_fronts[ports]
 
     def check_front(self, releases):
         """Assert that clients reach only this hub. Every member must have applied `releases`."""

@@ -16,12 +16,17 @@ MARK = b"contents.tar.gz"
 """An entry of every tarball. It identifies the frames that carry objects."""
 FULL_DISK = "full-disk"
 """While DATA_DIR has this file, its volume has 40 MiB free. Other steps move that directory."""
+NEARLY_FULL_DISK = "nearly-full-disk"
+"""Likewise with 700 MiB, which is more than the caching pause requires."""
+FREE_BYTES = {FULL_DISK: 40 << 20, NEARLY_FULL_DISK: 700 << 20}
 
 
 def _report_full_disk(path, statvfs=os.statvfs):
     found, data = statvfs(path), os.environ.get("DATA_DIR")
-    if data and str(path).startswith(data) and os.path.exists(os.path.join(data, FULL_DISK)):
-        return os.statvfs_result((*found[:4], (40 << 20) // found.f_frsize, *found[5:]))
+    for marker, free in FREE_BYTES.items():
+        if data and str(path).startswith(data) and os.path.exists(os.path.join(data, marker)):
+            blocks = free // found.f_frsize
+            return os.statvfs_result((*found[:3], blocks, blocks, *found[5:]))
     return found
 
 

@@ -15,7 +15,14 @@ from tests.operator_model.disk_steps import (
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
 from tests.operator_model.membership_steps import join_replica
 from tests.operator_model.mirror_steps import operate_mirror
-from tests.operator_model.outage_steps import drain_everything, fill_data_disks, lose_quorum
+from tests.operator_model.outage_steps import (
+    drain_everything,
+    fill_data_disks,
+    lose_quorum,
+    restart_nearly_full,
+    stop_bucket,
+    unmount_storage,
+)
 from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
 from tests.operator_model.replacement_steps import replace_dead, replace_dead_by_command
 from tests.programs import skip_or_fail
@@ -39,6 +46,19 @@ def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
 def test_the_reported_answers_equal_what_a_client_observes(tmp_path, preparation):
     opening = (*preparation, drain_everything, fill_data_disks, lose_quorum)
     assert len(scenario.run(6, tmp_path, opening, length=0)) == len(opening)
+
+
+@pytest.mark.parametrize(
+    ("seed", "opening"),
+    [
+        (0, (migrate, join_replica, stop_bucket)),
+        (1, (unmount_storage,)),
+        (1, (restart_nearly_full,)),
+    ],
+    ids=["bucket", "unmounted", "nearly-full"],
+)
+def test_the_status_is_true_during_a_storage_fault(tmp_path, seed, opening):
+    assert len(scenario.run(seed, tmp_path, opening, length=0)) == len(opening)
 
 
 @pytest.mark.parametrize(

@@ -67,8 +67,10 @@ class OutageAlerts:
         """Raises Unavailable if a recipient needs another attempt."""
         hub = self._hub
         (outage,) = conditions.group(service.check_service(state))
+        # Without a quorum, this member may be the only one that fails.
+        place = "" if hub.node.status().quorum else f" through {hub.health.name}"
         values = {
-            "title": outage.title,
+            "title": outage.title + place,
             "members": hub.health.name,
             "reason": outage.findings[0].message,
             "fix": outage.findings[0].fix,

@@ -68,6 +68,15 @@ async def test_a_lasting_problem_is_reported_once_a_day(hub):
     assert events == ["problem.detected", "problem.resolved", "problem.detected"]
 
 
+async def test_a_reconnected_member_does_not_report_a_lost_quorum(hub, monkeypatch):
+    await hub.user("root", admin=True)
+    outdated = Finding("cluster", "bad", "no quorum", "start the voters", cause="no_quorum")
+    findings = hub.hub.findings
+    monkeypatch.setattr(findings, "_of_other_members", lambda failed: [outdated])
+    await hub.hub.checks.renew(60)
+    assert shown(hub.hub) == [("problem", "replication")]
+
+
 async def test_a_resolved_problem_silences_only_the_same_fault(hub):
     await hub.user("root", admin=True)
     for error, count in (("3 failed", 2), ("14 failed", 2), ("read-only", 4), ("5 failed", 4)):

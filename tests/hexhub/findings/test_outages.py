@@ -273,5 +273,5 @@ async def test_a_rolling_restart_is_silent_and_a_lost_quorum_is_not(tmp_path, ma
         await eventually(lambda: members["a"].hub.node.cut_off)
         for _ in range(2):
             await runs["a"](80)
-        assert subjects(mailbox) == ["Outage: Clients cannot publish"]
+        assert subjects(mailbox) == ["Outage: Clients cannot publish through a"]
         assert "a: no quorum" in mailbox.part(0, "plain")

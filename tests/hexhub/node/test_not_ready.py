@@ -139,3 +139,15 @@ async def test_a_connection_accepted_just_before_readiness_gets_a_response(monke
     writer.close()
     await stopping
     assert response.startswith(b"HTTP/1.1 200")
+
+
+@pytest.mark.parametrize("insider", [True, False])
+async def test_only_an_operator_sees_why_a_join_fails(tmp_path, insider):
+    node = await Node.open(NodeSettings(name="n", directory=tmp_path), schema)
+    try:
+        node.waits_for = "the cluster at 192.0.2.1:5000: a member named n already exists"
+        handler = NotReadyHandler(node, insider=insider)
+        body = (await handler(make_mocked_request("GET", "/findings"))).body.decode()
+    finally:
+        await node.close()
+    assert ("already exists" in body) == insider
