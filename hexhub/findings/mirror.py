@@ -105,12 +105,13 @@ def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:
     """Report a complete mirror that stays incomplete. A fill that advances is no finding."""
     about, message, effect = "complete mirror", status["summary"], _describe_outage(status)
     if status["is_degraded"]:
+        level, cause = ("bad", "fill_stopped") if status.get("is_stopped") else ("note", "")
         fix = (
             "run hexhub mirror complete exceptions, and fix each cause or deny the release"
             if status["failed"] and not status["reason"]
             else "fix that cause, then run hexhub mirror complete status --wait"
         )
-        yield Finding(about, "note", message, fix, outage_effect=effect)
+        yield Finding(about, level, message, fix, cause=cause, outage_effect=effect)
     elif status["state"] != "off":
         yield Finding(about, "ok", message, outage_effect=effect)
 

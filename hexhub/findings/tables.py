@@ -31,7 +31,8 @@ def check_own_tables(value: dict[str, Any]) -> Iterator[Finding]:
         yield Finding("tables", "bad", problem, "fix the cause; the transfer is retried")
     if rebuild := value["rebuild"]:
         problem = f"rebuilt at {rebuild['at']}, because {rebuild['reason']}"
-        yield Finding("tables", "note", problem, f"check the disk, then delete {rebuild['folder']}")
+        fix = f"check the disk, then delete {rebuild['folder']}"
+        yield Finding("tables", "note", problem, fix, cause="tables_rebuilt")
 
 
 def describe_comparison(value: dict[str, Any]) -> Finding:

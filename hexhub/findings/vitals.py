@@ -23,6 +23,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     is_drained: bool
     readiness: Readiness | None = None
     """Since 0.10.0."""
+    uncopied_files: int | None = 0
+    """As in `Backlog`. Since 0.11.0."""
 
 
 class VitalsMeter:
@@ -35,6 +37,7 @@ class VitalsMeter:
         self.readiness: Readiness | None = None
         self.count_requests: Callable[[], int] = int
         """Counts this node's requests, without health checks. The server sets it."""
+        self.count_uncopied: Callable[[], int | None] = int
 
     def read(self) -> Vitals:
         """Return this node's figures. The rate covers the time between the last two samples."""
@@ -48,4 +51,5 @@ class VitalsMeter:
             requests_per_s=self._rate,
             is_drained=self._node.drained,
             readiness=self.readiness,
+            uncopied_files=self.count_uncopied(),
         )

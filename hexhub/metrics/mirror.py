@@ -124,6 +124,16 @@ def _collect_complete(status: Status) -> Iterator[Metric]:
         ("remaining_bytes", "Estimated size of the pending files.", status.remaining_bytes),
         ("remaining_seconds", "Estimated time until no file is pending.", status.remaining_seconds),
         ("degraded", "1 while the complete mirror stays incomplete.", status.is_degraded),
+        (
+            "stopped",
+            "1 while space, the quota or failures have stopped the fill.",
+            status.is_stopped,
+        ),
+        (
+            "uncopied_files",
+            "Files that this node has yet to copy from other members; NaN if that is unknown.",
+            float("nan") if status.uncopied_files is None else status.uncopied_files,
+        ),
     ):
         sample = float(value or 0) if is_on else None
         yield GaugeMetricFamily(f"hexhub_mirror_complete_{name}", meaning, value=sample)

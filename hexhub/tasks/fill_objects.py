@@ -66,6 +66,7 @@ class FillObjects:
         self._clock = clock
         self._wake = asyncio.Event()
         self._scan_due = True
+        self._is_scanning = False
         self._unchecked: list[str] = []
         self._missing: dict[str, float] = {}
         """The paths whose objects this node lacks, and when to check whether each is lost."""
@@ -79,11 +80,19 @@ class FillObjects:
             "storage_fill",
             self._step,
             INTERVAL_S,
+            initial_delay_s=0,
             wake=self._wake,
             debounce_s=SETTLE_S,
             on_copy=False,
             resources=self._subscribed,
         )
+
+    def count_uncopied(self) -> int | None:
+        """Return how many files this node has yet to copy; None until it has compared its disk."""
+        storage = self._backfill.storage if self._backfill else None
+        if storage is None or fetches_on_demand(storage) or len(self._node.members()) < 2:
+            return 0
+        return None if self._scan_due or self._is_scanning else len(self._missing)
 
     @asynccontextmanager
     async def _subscribed(self) -> AsyncIterator[None]:
@@ -150,7 +159,7 @@ class FillObjects:
             self._unavailable.update(self._missing)
             return
         if self._scan_due:
-            self._scan_due = False
+            self._scan_due, self._is_scanning = False, True
             async for rows in table_scans.rows(self._node.store, CachedFile):
                 self._unchecked += [row.path for row in rows if row.is_fill]
         for _ in range(0, len(self._unchecked), LOOKUP_BATCH):
@@ -158,6 +167,7 @@ class FillObjects:
             missing = set(await destination.missing_locally(files.values()))
             self._add(path for path, checksum in files.items() if checksum in missing)
             del self._unchecked[:LOOKUP_BATCH]
+        self._is_scanning = False
 
     def _add(self, paths: Iterable[str]) -> None:
         due_at = self._clock.monotonic() + LOST_AFTER_S

@@ -52,23 +52,30 @@ def cluster() -> None:
 @cluster.command("status", target=HUB_WIDE)
 @click.option("--wait", is_flag=True, help="Wait until it is safe to stop or remove a voter.")
 @click.option(
+    "--mirror",
+    is_flag=True,
+    help="With --wait, also wait until every voter has copied the complete mirror's files.",
+)
+@click.option(
     "--timeout",
     type=Duration("s", least=0),
     help=f"How long --wait waits. The default is {WAIT_S} (seconds).",
 )
 @as_json
 @click.pass_obj
-def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> None:
+def status(options: Options, wait: bool, mirror: bool, timeout: int | None, as_json: bool) -> None:
     """Show the cluster's members, leader and quorum.
 
     With --wait, return once every voter responds and has all earlier writes and their objects.
+    Add --mirror before you replace or remove a member.
 
     Exit code 6: this node does not accept writes, or --wait timed out. Exit code 7: --wait found
     releases that no member stores.
     """
-    if timeout is not None and not wait:
-        raise click.UsageError("--timeout requires --wait")
-    safety = wait_until_safe(options, WAIT_S if timeout is None else timeout) if wait else None
+    if (mirror or timeout is not None) and not wait:
+        raise click.UsageError(f"{'--mirror' if mirror else '--timeout'} requires --wait")
+    timeout_s = WAIT_S if timeout is None else timeout
+    safety = wait_until_safe(options, timeout_s, mirror=mirror) if wait else None
     value = read_any_state(options, objects=True)
     if safety is not None:
         value["lost"] = safety["lost"]
@@ -96,6 +103,9 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         summary += f"{check_schema(value).message}\n"
     if behind != 0:
         summary += f"objects that this node has yet to fetch: {behind or 'unknown'}\n"
+    for member in value["members"]:
+        if (count := member.get("uncopied_files", 0)) != 0:
+            summary += f"mirror files that {member['name']} has yet to copy: {count or 'unknown'}\n"
     if value.get("replica") and value["stale_seconds"]:
         summary += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
     if value.get("removed"):
@@ -156,7 +166,8 @@ def join(
     body = {"target": target, "discard": discard, "replica": replica}
     value = options.request("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
     _wait_for_membership(options)
-    click.echo("`hexhub cluster status --wait` returns when every voter has all objects.", err=True)
+    wait = "hexhub cluster status --wait --mirror"
+    click.echo(f"`{wait}` returns when every voter has all objects.", err=True)
     show(value, as_json, f"joined {value['joined']}")
 
 

@@ -84,12 +84,12 @@ def request_change(options: Options, path: str, *, skip_copy: bool = False) -> d
         wait_s = min(2 * wait_s, WAIT_MAX_S)
 
 
-def wait_until_safe(options: Options, timeout_s: float) -> dict[str, Any]:
+def wait_until_safe(options: Options, timeout_s: float, *, mirror: bool = False) -> dict[str, Any]:
     """Return the first check that finds it safe to take a voter away. Raises Failed."""
     deadline, wait_s, shown = time.monotonic() + timeout_s, WAIT_MIN_S, ""
     while True:
         left_s = max(0, int(deadline - time.monotonic()))
-        value = _check_safety(options, min(wait_s, left_s))
+        value = _check_safety(options, min(wait_s, left_s), mirror)
         if value["safe"]:
             if value["voters"] < 3:
                 note = "With fewer than three voters, writes fail while one is stopped."
@@ -106,10 +106,10 @@ def wait_until_safe(options: Options, timeout_s: float) -> dict[str, Any]:
         time.sleep(PAUSE_S)
 
 
-def _check_safety(options: Options, wait_s: int) -> dict[str, Any]:
-    query = {"wait": str(wait_s)}
+def _check_safety(options: Options, wait_s: int, mirror: bool) -> dict[str, Any]:
+    query = {"wait": str(wait_s)} | ({"mirror": "true"} if mirror else {})
     try:
-        return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
+        value = dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
     except Failed as error:
         if error.exit_code == ExitCode.UNAVAILABLE:  # the node may be restarting
             return {"safe": False, "waits_for": str(error)}
@@ -121,6 +121,11 @@ def _check_safety(options: Options, wait_s: int) -> dict[str, Any]:
         if options.node is not None:
             raise
         return {"safe": False, "waits_for": reason}  # the load balancer may choose another node
+    if mirror and not value.get("includes_mirror"):
+        raise Failed(
+            "--mirror requires a node that runs HexHub 0.11.0 or later", ExitCode.UNAVAILABLE
+        )
+    return value
 
 
 def warn_if_not_copied(value: Mapping[str, Any]) -> None:

@@ -125,8 +125,10 @@ class FetchCoordinator:
         clock: Clock,
         upstream: str = PUBLIC,
         health: MemberHealth | None = None,
+        is_unreached: Callable[[], bool] = bool,
     ) -> None:
         self._health = health
+        self._is_unreached = is_unreached
         self._work = upstream_work(upstream)
         self._streams = streams
         self._me = me
@@ -344,6 +346,8 @@ class FetchCoordinator:
 
     def is_refresher(self) -> bool:
         """Whether this member refreshes changed packages. Older programs have no such task."""
+        if self._is_unreached():  # the others would list files that they cannot fetch
+            return False
         members = self._members()
         schema = next((each.schema for each in members if each.name == self._me), 0)
         capable = [each for each in self._usable(members) if each.schema >= schema]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import timedelta
 
 from hexhub.clock import Clock
@@ -13,7 +14,7 @@ from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.complete.coverage import Coverage
-from hexhub.mirror.complete.fill import Fill
+from hexhub.mirror.complete.fill import FAILURES_MAX, Fill
 from hexhub.mirror.complete.gaps import Cause
 from hexhub.mirror.complete.status import Progress, State, Status
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
@@ -56,6 +57,8 @@ class CompleteMirror:
         self.coverage = coverage
         self.unavailable: set[str] = set()
         """Recorded files that no member could supply, as after the loss of the one that fills."""
+        self.count_uncopied: Callable[[], dict[str, int | None]] = dict
+        """Maps each member to the files that it has yet to copy. The node sets it."""
         poller.on_finished = coverage.changed.set
 
     def tasks(self) -> list[Task]:
@@ -115,15 +118,27 @@ class CompleteMirror:
         lacks_lists = self._poller.has_no_lists and self._index.get_any("versions") is None
         if unmet := mode.unmet_requirement or (NO_LISTS if lacks_lists else None):
             return Status(state=State.WAITING, reason=unmet, needs_action=True, is_degraded=True)
-        if mode.awaits_upgrade or not coverage.is_known:
-            return Status(state=State.WAITING, reason=self._describe_wait(), is_degraded=is_stalled)
         with self._index.store.view() as view:
             stopped = complete_mirror.stop_reason(view)
+        is_online = not self._index.is_offline()
+        if mode.awaits_upgrade or not coverage.is_known:
+            is_stopped = is_online and stopped is not None  # a restart does not resolve it
+            return Status(
+                state=State.WAITING,
+                reason=self._describe_wait(),
+                is_degraded=is_stalled or is_stopped,
+                is_stopped=is_stopped,
+            )
         pending, failed, excluded = (coverage.missing[each] for each in Cause)
         pending = min(pending + len(self.unavailable), coverage.files - failed - excluded)
-        stopped = (stopped if pending or failed else None) or self._describe_outdated_lists()
+        stopped = stopped if pending or failed else None
+        # The pauses after failures end when every file has been tried.
+        is_failing = failed >= max(FAILURES_MAX, FAILED_SHARE * coverage.files, pending)
+        is_stopped = is_online and (stopped is not None or is_failing)
+        stopped = stopped or self._describe_outdated_lists()
+        uncopied = {name: count for name, count in self.count_uncopied().items() if count != 0}
         mode_text = PAUSED if self._index.hides_unrequested() else OFFLINE
-        offline = mode_text if self._index.is_offline() else None
+        offline = None if is_online else mode_text
         reason = offline or stopped or self._queue.fill_obstacle
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
         remaining = self._mean_size * coverage.pending_tarballs if self._mean_size else None
@@ -142,7 +157,11 @@ class CompleteMirror:
             remaining_bytes=remaining,
             lacking_bytes=int(shortfall),
             remaining_seconds=None if reason else self._progress.remaining_seconds(pending),
-            is_degraded=bool(stopped or shortfall or has_failures or (is_stalled and pending)),
+            is_degraded=is_stopped
+            or bool(stopped or shortfall or has_failures or (is_stalled and pending)),
+            is_stopped=is_stopped,
+            uncopied_files=uncopied.get(self._coordinator.name, 0),
+            uncopied_by_member=uncopied,
         )
 
     def _describe_outdated_lists(self) -> str | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum, auto
 
@@ -48,6 +48,12 @@ class Status:
     lacking_bytes: int = 0
     """By how much `remaining_bytes` exceeds the room on this node's volume or in the quota."""
     is_degraded: bool = False
+    is_stopped: bool = False
+    """Whether space, the quota or failures have stopped the fill."""
+    uncopied_files: int | None = 0
+    """The stored files that this node has yet to copy from other members; None if unknown."""
+    uncopied_by_member: dict[str, int | None] = field(default_factory=dict)
+    """The same for every reachable member that lacks any."""
 
     def as_json(self) -> dict[str, object]:
         """Serialize the status for the admin API."""
@@ -61,7 +67,8 @@ class Status:
         if self.state is State.WAITING:
             return f"{'cannot start' if self.needs_action else 'starting'}: {self.reason}"
         if self.state is State.COMPLETE:
-            text = f"complete as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
+            extent = "complete" if self.uncopied_files == 0 else "downloaded"
+            text = f"{extent} as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
             if count := self.failed + self.excluded:
                 text += f", except {count:,} file{'s' * (count > 1)}"
         else:
@@ -72,6 +79,9 @@ class Status:
             if self.lacking_bytes:
                 size = byte_counts.size(self.lacking_bytes)
                 text += f"; enlarge the volume or the quota by about {size}, or the fill will stop"
+        for name, files in sorted(self.uncopied_by_member.items()):
+            task = f"has yet to copy {files:,} of the files" if files else "is counting its copies"
+            text += f"; {name} {task}"
         return f"{text}; downloads are suspended: {self.reason}" if self.reason else text
 
 

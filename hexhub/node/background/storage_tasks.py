@@ -54,7 +54,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         resources=partial(_invalidating_responses, hub),
     )
     yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
-    yield FillObjects(
+    fill = FillObjects(
         hub.node,
         hub.storage,
         hub.backlogs.backfill,
@@ -62,7 +62,13 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         partial(_may_discard_fill, hub),
         hub.clock,
         hub.mirror.complete.unavailable if hub.mirror else set(),
-    ).task()
+    )
+    hub.backlogs.count_uncopied = hub.findings.meter.count_uncopied = fill.count_uncopied
+    if hub.mirror:
+        hub.mirror.complete.count_uncopied = lambda: {
+            name: each.uncopied_files for name, each in hub.findings.vitals().items()
+        }
+    yield fill.task()
     if (migration := hub.files.migration) is not None:
         yield migration.sharing.task()
         yield from migration.tasks()

@@ -38,6 +38,7 @@ from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import Storage
+from hexhub.storage.backends import layers_of
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 
@@ -65,8 +66,16 @@ class MirrorServices:
         node, name = self.node, settings.name
         coordinator: Coordinator = SingleNode()
         if node.clustered:
+            peers = layers_of(self.storage).peers
+            is_unreached = peers.reachability.is_pending if peers else bool
             coordinator = FetchCoordinator(
-                node.streams, node.settings.name, node.members, self.clock, name, self.health
+                node.streams,
+                node.settings.name,
+                node.members,
+                self.clock,
+                name,
+                self.health,
+                is_unreached,
             )
         upstream = Upstream(
             settings,

@@ -47,6 +47,8 @@ class Backlog(msgspec.Struct, frozen=True, kw_only=True):
     """
     on_demand: bool = False
     """The member is a caching read replica. It needs no objects, and is no durable copy of any."""
+    uncopied_files: int | None = None
+    """The complete mirror's own files that it has yet to copy; None if unknown. Since 0.11.0."""
 
 
 class Backfill:

@@ -8,7 +8,7 @@ the newest index whose objects it stores completely.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -34,15 +34,18 @@ class Backlogs:
         self._timings = timings
         self._node = node
         self.backfill = backfill
+        self.count_uncopied: Callable[[], int | None] = lambda: None
+        """Counts the complete mirror's own files. The task that copies them sets it."""
         if node.clustered:
             node.streams.serve(SERVICE, self._serve)
 
     async def local(self) -> Backlog:
         """Return this node's backlog."""
         if self.backfill is not None:
-            return await self.backfill.backlog()
+            backlog = await self.backfill.backlog()
+            return msgspec.structs.replace(backlog, uncopied_files=self.count_uncopied())
         applied = self._node.store.applied
-        return Backlog(missing=0, index=applied, complete_index=applied)
+        return Backlog(missing=0, index=applied, complete_index=applied, uncopied_files=0)
 
     async def of_members(self, names: Iterable[str] | None = None) -> dict[str, Backlog]:
         """Return the backlog of each named member, or of all members. Takes a few seconds at most.

@@ -56,8 +56,14 @@ class Reachability:
         self._checks: dict[str, asyncio.Task[None]] = {}
         self._retry_at: dict[str, float] = {}
         self._passed = False
-        self._delay_reads_until = self._clock.monotonic() + READ_DELAY_MAX_S
+        self._delay_reads_until = self._deadline = self._clock.monotonic() + READ_DELAY_MAX_S
         streams.serve(SERVICE, self._serve)
+
+    def is_pending(self) -> bool:
+        """Whether a connected voter's check is running or has failed. This starts none."""
+        if self._passed or self._clock.monotonic() >= self._deadline:
+            return False
+        return any(name in self._checks or name in self._reported for name in self._unconfirmed())
 
     async def delays_reads(self) -> bool:
         """Whether the read health check must fail. Once this is false, it stays false."""

@@ -8,6 +8,7 @@ from hashlib import sha256
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from cluster.maintenance import damaged_tables
 from hexhub.cli.diagnostics import node_findings
 from hexhub.domain.accounts import suspension
 from hexhub.domain.core.audit import OPERATOR
@@ -103,22 +104,27 @@ async def unmounted_storage(site):
     (site.folder / "away").rename(site.folder / "volume")
 
 
-@fault("disk", "bad", "has space for only 38 MB")
+@fault("disk", "bad", "has space for only 352 MB")
 async def filling_disk(site):
-    def measure(path, original=shutil.disk_usage):
-        return original(path)._replace(free=100 << 20) if path == directory else original(path)
-
-    directory = site.hub.node.settings.directory
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(shutil, "disk_usage", measure)
+        patch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 400 << 20)
         yield
 
 
-@fault("storage", "note", "caching is paused", "degraded")
+@fault("storage", "note", "caching is paused", "problem degraded")
 async def nearly_full_volume(site):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 100 << 20)
         yield
+
+
+@fault("tables", "note", "rebuilt at")
+async def rebuilt_tables(site):
+    folder = site.hub.node.settings.directory / damaged_tables.DIRECTORY
+    folder.mkdir()
+    (folder / damaged_tables.REASON).write_text("a page is damaged")
+    yield
+    shutil.rmtree(folder)
 
 
 @fault("objects", "bad", "1 missing")
@@ -278,8 +284,8 @@ async def test_a_fault_is_reported_everywhere_until_its_repair(
         matching = [each for each in found if each[:2] == (check, level) and words in each[2]]
         assert len(matching) == 1, found
         shown, status = entries((await site.browser.get("/admin")).text), await site.node("status")
-        assert [each for each, _ in shown] == [impact] * bool(impact), shown
-        assert status.code == (impact == "problem")
+        assert [each for each, _ in shown] == (impacts := (impact or "").split()), shown
+        assert status.code == ("problem" in impacts)
         assert all(title in status.out for _, title in shown)
         assert ("run `hexhub doctor` to check again" in status.out) == bool(impact)
         with pytest.MonkeyPatch.context() as older_node:

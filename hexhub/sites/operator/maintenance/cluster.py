@@ -30,6 +30,7 @@ from hexhub.sites.shared.membership import (
     member_problems,
 )
 from hexhub.sites.shared.operations import task_status
+from hexhub.storage.copying.backfill import Backlog
 
 routes = Routes(operator_pipeline)
 
@@ -48,7 +49,8 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
         """{node: str, cluster: str|null, role: str, replica: bool,
     stale_seconds: float|null, leader: str|null, term: int, quorum: bool, applied: int,
     commit: int, members: [{name: str, role: str, replica: bool, reachable: bool, applied: int,
-    lag: int, address: str, version: str, missing_objects~: int|null, on_demand~: bool}],
+    lag: int, address: str, version: str, missing_objects~: int|null, on_demand~: bool,
+    uncopied_files~: int|null}],
     blobs_behind=pending_objects: int, version: str, disk_free: int|null, removed: bool,
     former_member: bool, state: str, state_reason: str, next_step: str, backup_voters: [str],
     backups_unassigned: bool, migration: {pending: bool, target_schema: int, waiting_for: [str],
@@ -77,9 +79,12 @@ async def show(call: Call, *, objects: Query[bool], probe: Query[bool]) -> Strea
 async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]:
     """Build the response of `show`."""
     backlogs = await hub.backlogs.of_members() if objects else None
-    value = cluster_members.state(
+    value: dict[str, Any] = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
     )
+    if backlogs is not None and hub.mirror and hub.mirror.complete.mode.is_enabled:
+        for member in value["members"]:
+            member["uncopied_files"] = backlogs.get(member["name"], Backlog()).uncopied_files
     value |= hub.findings.service().as_json()
     value["voters_in_service"] = cluster_members.list_voters_in_service(hub)
     members = hub.node.status().members
@@ -108,12 +113,15 @@ async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]
 @Spec(
     job="cluster status",
     returns="""{safe: bool, waits_for=waiting_for: str, voters: int, lost: [{used_by: str,
-    object: str, mirror: bool}]}""",
+    object: str, mirror: bool}], includes_mirror: bool}""",
     query={"wait": str | None},
 )
-async def safety(call: Call) -> object:
-    """Check whether a voter can be stopped or removed. Allow `wait` seconds for replication."""
-    return await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0)
+async def safety(call: Call, *, mirror: Query[bool]) -> object:
+    """Check whether a voter can be stopped or removed. Allow `wait` seconds for replication.
+
+    With `mirror`, every voter must also store the complete mirror's files.
+    """
+    return await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0, mirror=mirror)
 
 
 @routes.get("/cluster/clocks", allow=READ)

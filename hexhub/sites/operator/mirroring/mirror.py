@@ -47,7 +47,8 @@ CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: s
 COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: bool,
     is_degraded: bool, complete_at: time|null, files: int, stored: int, pending: int, failed: int,
     excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null,
-    lacking_bytes: int}"""
+    lacking_bytes: int, is_stopped: bool, uncopied_files: int|null,
+    uncopied_by_member: {'*': int|null}}"""
 
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}

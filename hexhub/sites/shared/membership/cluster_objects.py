@@ -102,6 +102,8 @@ class ObjectCopy:
     members: Callable[[], Sequence[Member]]
     targets: Sequence[str]
     copies: int
+    requests_copies: bool = True
+    """Otherwise, this only waits for the targets' background copies."""
     sources: set[str] = field(default_factory=set)
     """The members that have responded. If one fails during the copy, its objects are not `lost`."""
     lost: set[bytes] = field(default_factory=set)
@@ -129,7 +131,7 @@ class ObjectCopy:
         while True:
             check()
             before, started = len(self.pending), self.clock.monotonic()
-            silent = await self._compare(fetch=True)
+            silent = await self._compare(fetch=self.requests_copies)
             now = self.clock.monotonic()
             if len(self.pending) < before:
                 progress_at = now

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import closing
+from dataclasses import replace
 
 from cluster import NoLeader
 from hexhub.errors import Unavailable
@@ -16,6 +17,7 @@ from hexhub.sites.shared.membership.cluster_objects import (
     ObjectCopy,
     References,
     describe_lost,
+    list_fill,
 )
 from hexhub.storage.backends import layers_of
 
@@ -23,7 +25,7 @@ CATCH_UP_S = 1.0
 POLL_S = 0.05
 
 
-async def check(hub: Hub, wait_s: float) -> dict[str, object]:
+async def check(hub: Hub, wait_s: float, *, mirror: bool = False) -> dict[str, object]:
     """Report whether every voter responds, can write, and has all earlier writes and their objects.
 
     The members' own counts may be outdated, so this compares their disks with a new scan. Later
@@ -32,16 +34,16 @@ async def check(hub: Hub, wait_s: float) -> dict[str, object]:
     lost: list[LostObject] = []
     obstacle = ""
     try:
-        lost = await _require_safe(hub, wait_s)
+        lost = await _require_safe(hub, wait_s, mirror)
     except NoLeader:
         obstacle = "the cluster has no leader"
     except Unavailable as error:
         obstacle = str(error)
-    voters = len(hub.node.voters())
-    return {"safe": not obstacle, "waits_for": obstacle, "voters": voters, "lost": lost}
+    result = {"safe": not obstacle, "waits_for": obstacle, "voters": len(hub.node.voters())}
+    return result | {"lost": lost, "includes_mirror": mirror}
 
 
-async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
+async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObject]:
     """Raise Unavailable with the obstacle, or return the objects that no member stores."""
     node = hub.node
     if membership.has_departed(node) or node.members()[0].role == "joining":
@@ -83,14 +85,22 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     )
     with closing(References(hub.store)) as references:
         await copy.run(await references.take(), wait_s)
-    if copy.pending:
-        counts = (f"{name} lacks {count} objects" for name, count in copy.missing.items() if count)
-        raise Unavailable(", ".join(counts))
+    _require_copied(copy, "objects")
+    if mirror:  # the members copy these files from their own queue, which leaves room on the disk
+        fill = replace(copy, lost=set(), requests_copies=False)
+        await fill.run(await list_fill(hub.store), wait_s)
+        _require_copied(fill, "files of the complete mirror")
     lost = await describe_lost(hub.store, copy.lost)
     await _require_voters(hub, index)  # one may have failed meanwhile
     if node.voter_ids != voter_ids:
         raise Unavailable("the voters changed during the check")
     return lost
+
+
+def _require_copied(copy: ObjectCopy, noun: str) -> None:
+    if copy.pending:
+        counts = (f"{name} lacks {count} {noun}" for name, count in copy.missing.items() if count)
+        raise Unavailable(", ".join(counts))
 
 
 async def _require_voters(hub: Hub, index: int) -> None:

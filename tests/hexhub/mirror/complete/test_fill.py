@@ -167,6 +167,18 @@ async def test_it_uses_at_most_eight_connections(world, empty_node):
     assert 1 < peak <= 8
 
 
+async def test_it_waits_until_the_other_voters_can_reach_a_restarted_member(world):
+    node = await world.start_member("a")
+    await configure(node, complete=True)
+    coordinator = mirror_of(node).coordinator
+    coordinator._is_unreached = lambda: True
+    await run_tasks(node)
+    assert not filled(node)
+    coordinator._is_unreached = bool
+    await follow(world, node)
+    assert filled(node) == FILES
+
+
 async def test_it_pauses_after_a_429(world, empty_node):
     world.upstream.statuses["/packages/ash"] = 429
     await run_tasks(empty_node)
@@ -187,6 +199,25 @@ async def test_it_pauses_if_every_tarball_is_refused(world, empty_node):
     found = await status(empty_node)
     assert (found.state, found.is_degraded) == ("filling", True)
     assert "100 files in a row failed (the upstream returned 403)" in found.reason
+    for _ in range(3):  # also after the last file has been tried
+        assert (await status(empty_node)).is_stopped
+        await follow(world, empty_node, minutes=11)
+    world.upstream.statuses.clear()
+    await follow(world, empty_node, hours=2)
+    assert not (await status(empty_node)).is_stopped
+
+
+@pytest.mark.parametrize("code", [429, 503])
+async def test_an_outage_does_not_count_as_a_stopped_fill(world, empty_node, code):
+    for number in range(150):
+        world.upstream.publish("big", f"1.0.{number}")
+    world.upstream.statuses = {path: code for path in world.upstream.files if "tarballs" in path}
+    await run_tasks(empty_node)
+    world.upstream.statuses = dict.fromkeys(world.upstream.files, code)
+    for _ in range(3):
+        found = await status(empty_node)
+        assert (found.state, found.is_stopped) == ("filling", False), found
+        await follow(world, empty_node, minutes=40)
 
 
 @pytest.mark.parametrize("limit", ["quota", "volume"])
@@ -203,6 +234,7 @@ async def test_a_lack_of_space_stops_the_fill(world, monkeypatch, limit):
         found = await status(node)
         assert limit in found.reason
         assert (found.state, found.needs_action, found.is_degraded) == ("filling", True, True)
+        assert found.is_stopped
         assert not filled(node)
         assert mirror_of(node).cached.tarball("oak", "1.0.0")
     await configure(node, quota=None)

@@ -44,7 +44,7 @@ async def test_every_interface_reports_the_state_and_the_exceptions(world):
     assert f'hexhub_mirror_complete_files{{state="stored"}} {len(FILES) - 1}.0' in metrics
 
 
-async def test_a_stopped_fill_is_a_degradation_and_ends_the_wait(world):
+async def test_a_stopped_fill_is_a_problem_and_ends_the_wait(world):
     node = await world.start("hub")
     await install(node, "oak-1.0.0")
     await configure(node, complete=True, quota=1)
@@ -53,7 +53,26 @@ async def test_a_stopped_fill_is_a_degradation_and_ends_the_wait(world):
     assert (done.code, "90% of its quota" in done.out) == (1, True)
     await node("doctor")
     done = await node("status")
-    assert (done.code, "The complete mirror is incomplete" in done.out) == (0, True)
+    assert (done.code, "The complete mirror's fill has stopped" in done.out) == (1, True)
+    assert b"hexhub_mirror_complete_stopped 1.0" in (await node.hub.nobody.get("/metrics")).body
+
+    mirror_of(node).complete.coverage.reset()  # as after a restart
+    found = await status(node)
+    assert (found.state, found.is_stopped) == ("waiting", True)
+    await configure(node, paused=True)
+    await follow(world, node)
+    assert not (await status(node)).is_stopped
+
+
+async def test_the_summary_names_the_members_that_have_yet_to_copy(world, empty_node):
+    await run_tasks(empty_node)
+    complete, own = mirror_of(empty_node).complete, mirror_of(empty_node).coordinator.name
+    for count, extent in ((0, "complete"), (5, "downloaded"), (None, "downloaded")):
+        complete.count_uncopied = {own: count, "hub2": 1200, "hub3": 0}.copy
+        found = await output(empty_node, "complete", "status")
+        assert (found["uncopied_files"], "hub3" in found["summary"]) == (count, False)
+        assert found["summary"].startswith(f"{extent} as of")
+        assert found["summary"].endswith("hub2 has yet to copy 1,200 of the files")
 
 
 async def test_the_command_overrides_the_variable(world):

@@ -1,6 +1,7 @@
 """The complete mirror's own files are copied last, and their loss is no damage."""
 
 import hashlib
+import shutil
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 from unittest.mock import Mock, patch
@@ -12,7 +13,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.node.wiring import components
 from hexhub.schema import CachedFile
-from hexhub.sites.shared.membership import cluster_changes
+from hexhub.sites.shared.membership import cluster_changes, cluster_safety
 from hexhub.storage.disk import disk_reserve
 from hexhub.tasks import fill_objects
 from hexhub.tasks.fill_objects import LOST_AFTER_S, FillObjects
@@ -53,9 +54,10 @@ async def member(hub, tmp_path):
         backfill = components.create_backfill(here.storage, store, here.clock)
         may_discard = Mock(return_value=True)
         unavailable = set()
-        task = FillObjects(
+        fill = FillObjects(
             node, here.storage, backfill, set(), may_discard, here.clock, unavailable
-        ).task()
+        )
+        task = fill.task()
 
         async def run(after_s=0):
             here.clock.advance(after_s)
@@ -69,6 +71,7 @@ async def member(hub, tmp_path):
                 peers=peers,
                 backfill=backfill,
                 task=task,
+                count_uncopied=fill.count_uncopied,
                 run=run,
                 may_discard=may_discard,
                 unavailable=unavailable,
@@ -80,8 +83,9 @@ async def test_the_fill_is_copied_last_and_is_no_backlog(hub, tmp_path):
         folder = it.peers[0].folder / "storage"
         plant(folder, await cache_file(hub, BODY, is_fill=True))
         plant(folder, await cache_file(hub, b"requested"))
+        assert it.count_uncopied() is None
         await it.task.step()
-        assert not it.here.holds(CHECKSUM)
+        assert (it.here.holds(CHECKSUM), it.count_uncopied()) == (False, 1)
 
         await it.backfill.task().step()
         assert (it.here.storage.behind, (await it.backfill.backlog()).missing) == (0, 0)
@@ -92,6 +96,7 @@ async def test_the_fill_is_copied_last_and_is_no_backlog(hub, tmp_path):
         await it.run()
         assert it.here.holds(CHECKSUM)
         assert it.here.holds(bytes.fromhex(later.name))
+        assert it.count_uncopied() == 0
 
 
 async def test_a_caching_replica_copies_the_fill_only_after_a_promotion(hub, tmp_path):
@@ -249,3 +254,25 @@ async def test_a_removal_retains_the_fill_if_it_can_and_reports_no_loss(tmp_path
 
         assert (outcome.pending_objects, outcome.lost) == (0, [])
         assert any(each.path(BODY).exists() for each in (leader, other)) != is_dead
+
+
+@pytest.mark.release
+async def test_only_the_mirror_option_waits_for_the_copies_of_the_fill(tmp_path):
+    async with clusters.running(tmp_path) as cluster:
+        first, *others = await cluster.form({}, {}, {})
+        await cache_file(first.client, BODY, is_fill=True)
+        lost = await cache_file(first.client, b"lost", is_fill=True)
+        for each in (first, *others):
+            each.path(lost).unlink(missing_ok=True)
+        for each in others:
+            await each.hub.storage.fetch(CHECKSUM)
+        others[0].path(BODY).unlink()
+
+        async def waits_for(**options):
+            return (await cluster_safety.check(first.hub, 0, **options))["waits_for"]
+
+        assert await waits_for() == ""
+        lack = f"{others[0].name} lacks 1 files of the complete mirror"
+        assert await waits_for(mirror=True) == lack
+        shutil.copy(first.path(BODY), others[0].path(BODY))
+        assert await waits_for(mirror=True) == ""

@@ -27,8 +27,10 @@ async def test_a_voter_waits_until_its_address_reaches_it(nodes):
     address = nodes[0].address
     nodes[0].stop_responding()
     assert await delays(nodes[0]) == (True, True)
+    assert nodes[0].storage.reachability.is_pending()
     nodes[0].address = address
     assert await delays(nodes[0]) == (False, False)
+    assert not nodes[0].storage.reachability.is_pending()
     nodes[0].stop_responding()
     assert await delays(nodes[0]) == (False, False)
 
