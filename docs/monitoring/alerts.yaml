@@ -12,6 +12,35 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "No target has the job label hexhub, so no other HexHub alert can fire"}
+      - alert: HexHubCannotDownload
+        # One voter that reports a yes is enough, because an isolated one knows only its own state.
+        expr: >-
+          max by (namespace, hub) (hexhub_can_download{job="hexhub"}
+          unless on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "Clients cannot download through the voters: run hexhub status"}
+      - alert: HexHubReplicaCannotDownload
+        expr: >-
+          hexhub_can_download{job="hexhub"} == 0
+          and on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "Clients cannot download through the read replica {{ $labels.instance }}: run hexhub status there"}
+      - alert: HexHubCannotPublish
+        expr: >-
+          max by (namespace, hub) (hexhub_can_publish{job="hexhub"}
+          unless on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "Clients cannot publish through the voters: run hexhub status"}
+      - alert: HexHubReplicaCannotPublish
+        expr: >-
+          hexhub_can_publish{job="hexhub"} == 0
+          and on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "Clients cannot publish through the read replica {{ $labels.instance }}: run hexhub status there"}
       - alert: HexHubNoLeader
         expr: sum by (namespace, hub) (hexhub_raft_is_leader{job="hexhub"}) < 1
         for: 30s
@@ -120,6 +149,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The upstream is unavailable: serving cached files"}
+      - alert: HexHubMirrorFillStopped
+        expr: max by (namespace, hub) (hexhub_mirror_complete_stopped{job="hexhub"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Space, the quota or failures have stopped the complete mirror's fill: run hexhub mirror complete status"}
       - alert: HexHubUpstreamSignatureFailure
         expr: hexhub_upstream_signature_failures{job="hexhub"} > 0
         labels: {severity: page}

@@ -143,6 +143,15 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_raft_stale_seconds{{{replica}}} 197
         hexhub_raft_role{{{replica},role="replica"}} 1
         hexhub_raft_has_quorum{{{replica}}} 0
+        hexhub_can_download{{{voter}}} 0
+        hexhub_can_download{{{replica}}} 1
+        hexhub_can_publish{{{voter}}} 0
+        hexhub_can_publish{{job="hexhub",hub="a",instance="a-1"}} 1
+        hexhub_can_publish{{{replica}}} 0
+        hexhub_can_download{{{other}}} NaN
+        hexhub_can_publish{{{other}}} 0
+        hexhub_mirror_complete_stopped{{{voter}}} 0
+        hexhub_mirror_complete_stopped{{{other}}} 1
         hexhub_raft_is_leader{{{voter}}} 1
         hexhub_raft_is_leader{{{other}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
@@ -175,6 +184,10 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_build_info{{{other},version="0.3.0",chart_version="0.4.0"}} 1
     """
     expected = {
+        ("HexHubCannotDownload", "a"),
+        ("HexHubCannotPublish", "b"),
+        ("HexHubReplicaCannotPublish", "a"),
+        ("HexHubMirrorFillStopped", "b"),
         ("HexHubReplicaStale", "a"),
         ("HexHubMailsWait", "a"),
         ("HexHubMailsWait", "older"),
