@@ -13,7 +13,7 @@ image:
 
 # The number of voters: 1 or 3. A three-node cluster tolerates one node failure.
 replicas: 3
-# Allows going from 3 to 1. Set it only after the other two members have left the cluster.
+# Allows an upgrade that deletes voters' pods. Set it only after they have left the cluster.
 confirmScaleDown: false
 # The revision that may restart the voters while one is not ready. The chart's error names it.
 confirmRestart: 0
@@ -54,7 +54,7 @@ secrets:
   # Secret settings. With `existing`, only their names and the ports in their URLs are used.
   settings: {}
 
-# Cannot be changed after installation.
+# Helm cannot change these. To enlarge the volumes, see docs/operations/kubernetes.md.
 storage:
   # Use block storage. NFS, EFS and SMB can corrupt the database.
   class: ""
@@ -91,6 +91,13 @@ restore:
   passphraseFile: ""
   # Replaces the hub in the volume of NAME-0, and retains its data in that volume.
   replace: false
+
+# Makes that Job recover from the loss of the other voters' volumes, instead of restoring a backup.
+recover:
+  # The surviving voter, such as hexhub-2.
+  pod: ""
+  # Every other voter. Writes that only they stored are lost.
+  discard: []
 
 ingress:
   enabled: false

@@ -118,6 +118,16 @@ def test_the_restore_job_has_the_settings_and_the_volume_of_the_first_voter() ->
     assert egress(manifests, "hexhub-restore") == egress(manifests)
 
 
+def test_the_job_recovers_from_the_volume_of_a_named_voter() -> None:
+    values = {"recover": {"pod": "hexhub-2", "discard": ["hexhub-0", "hexhub-1"]}}
+    job = objects(values)["Job", "hexhub-restore"]["spec"]["template"]["spec"]
+    assert job["volumes"][0]["persistentVolumeClaim"] == {"claimName": "data-hexhub-2"}
+    (container,) = job["containers"]
+    assert {"name": "NODE_NAME", "value": "hexhub-2"} in container["env"]
+    command = "hexhub cluster recover --discard-others hexhub-0 hexhub-1"
+    assert container["command"] == command.split()
+
+
 def test_egress_rules_cover_the_endpoints_in_the_values() -> None:
     usual = egress(objects({}))
     assert egress(objects(SETS["a bucket inside"])) - usual == {9900}

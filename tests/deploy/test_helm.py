@@ -151,6 +151,10 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert render("replicas: 3", *existing)
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
 
+    installed["/apis/apps/v1/namespaces/default/statefulsets/hexhub"]["spec"]["replicas"] = 5
+    assert "would delete voters" in run("helm", "template", "hexhub", CHART, *existing, code=1)
+    assert render("confirmScaleDown: true", *existing)
+
 
 PAST, FUTURE = "2020-01-01T00:00:00Z", "2100-01-01T00:00:00Z"
 """Old and recent times. A future one stays recent on a slow machine."""

@@ -127,7 +127,9 @@ def test_the_documented_upgrade_rotation_and_rollback_preserve_the_hub(operator,
     assert image == f"hexhub:{__version__}"
     assert namespace.secret("hexhub") == old
 
-    prepare, rotate, clean_up = section("Rotate the root secret")
+    prepare, rotate, clean_up = manual.blocks(
+        "operations/secret-rotation.md", "Rotate the root secret on Kubernetes"
+    )
     interrupted = rotate.partition(" &&\n")[0]  # after `secret rotate`
     operator.shell(f"{prepare}{interrupted}\n{rotate}{clean_up}")
     (saved,) = (operator.folder / "root-secret").iterdir()

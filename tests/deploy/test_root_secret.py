@@ -47,7 +47,9 @@ class Release:
         assert self.namespace.patch("secrets/hexhub", {"data": data})
 
     def detach(self):
-        rotation = manual.blocks("operations/kubernetes.md", "Rotate the root secret")[0]
+        rotation = manual.blocks(
+            "operations/secret-rotation.md", "Rotate the root secret on Kubernetes"
+        )[0]
         self.namespace.run(*shlex.split(rotation.splitlines()[0]))
 
     def create_secret(self, name, value):

@@ -71,7 +71,7 @@ def terminal(tmp_path):
     (tmp_path / "hub").mkdir()
     for name in ("data", "running", "hub/secret"):
         (tmp_path / name).write_text(OLD)
-    blocks = manual.blocks("operations/kubernetes.md", "Rotate the root secret")
+    blocks = manual.blocks("operations/secret-rotation.md", "Rotate the root secret on Kubernetes")
     return Terminal(tmp_path, blocks[1])
 
 

@@ -80,8 +80,9 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- $pods := lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name | dig "spec" "replicas" 0 -}}
 {{- $expected := lookup "v1" "ConfigMap" .Release.Namespace .Values.name | dig "data" "CLUSTER_EXPECT" 0 -}}
 {{- $members := max $pods $expected -}}
-{{- if and (le (mul 2 .Values.replicas) $members) (not .Values.confirmScaleDown) -}}
-{{- fail (printf "Scaling from %d replicas to %d would lose the quorum. First run `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas)) -}}
+{{- if and (lt (int64 .Values.replicas) (int64 $members)) (not .Values.confirmScaleDown) -}}
+{{- $effect := ternary "lose the quorum" "delete voters" (le (mul 2 .Values.replicas) $members) -}}
+{{- fail (printf "Scaling from %d replicas to %d would %s. First run `hexhub cluster status --wait --mirror`, and `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas) $effect) -}}
 {{- end -}}
 {{- end }}
 

@@ -1,18 +1,29 @@
-{{- if (.Values.restore).from }}
+{{- $survivor := (.Values.recover).pod }}
+{{- if or (.Values.restore).from $survivor }}
 {{- /* A release would repeat the restore on a rollback. Only `helm template` cannot list Secrets. */}}
 {{- if or .Release.IsUpgrade (lookup "v1" "Secret" .Release.Namespace "") }}
-{{- fail "restore.from is only for `helm template`: see \"Restore a backup\" in docs/operations/kubernetes.md." }}
+{{- fail (printf "%s is only for `helm template`: see docs/operations/kubernetes.md." (ternary "restore.from" "recover.pod" (empty $survivor))) }}
 {{- end }}
 {{- $name := print .Values.name "-restore" }}
-{{- $pod := dict "Values" .Values "Release" .Release "pods" .Values "node" (print .Values.name "-0") }}
+{{- $pod := dict "Values" .Values "Release" .Release "pods" .Values "node" ($survivor | default (print .Values.name "-0")) }}
+{{- $command := list }}
+{{- if $survivor }}
+{{- if (.Values.restore).from }}{{ fail "Set either recover.pod or restore.from." }}{{ end }}
+{{- if not (regexMatch (printf "^%s-[0-9]+$" .Values.name) $survivor) }}
+{{- fail (printf "recover.pod must name a voter's pod, such as %s-0." .Values.name) }}
+{{- end }}
+{{- if not .Values.recover.discard }}{{ fail "recover.discard must list every other voter." }}{{ end }}
+{{- $command = concat (list "hexhub" "cluster" "recover" "--discard-others") .Values.recover.discard }}
+{{- else }}
 {{- $passphraseFile := .Values.restore.passphraseFile | default (.Values.settings).HEXHUB_BACKUP_PASSPHRASE_FILE }}
 {{- if and (not $passphraseFile) (hasKey (.Values.secrets.settings | default dict) "HEXHUB_BACKUP_PASSPHRASE") }}
 {{- $passphraseFile = "/run/secrets/hexhub/HEXHUB_BACKUP_PASSPHRASE" }}
 {{- end }}
-{{- $command := list "hexhub" "backup" "restore" .Values.restore.from }}
+{{- $command = list "hexhub" "backup" "restore" .Values.restore.from }}
 {{- with $passphraseFile }}{{ $command = concat $command (list "--passphrase-file" .) }}{{ end }}
 {{- with .Values.restore.at }}{{ $command = concat $command (list "--at" .) }}{{ end }}
 {{- if .Values.restore.replace }}{{ $command = append $command "--replace" }}{{ end }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -183,6 +183,46 @@ def test_a_lost_volume_and_scaling_fail_no_fetch(shell):
         assert not fetches.failures
 
 
+def test_the_hub_recovers_from_its_last_volume(shell):
+    shell(install_command())
+    client = connect(shell)
+    shell("""kubectl exec hexhub-2 -- hexhub cluster status --wait
+        kubectl delete pvc data-hexhub-0 data-hexhub-1 --wait=false
+        kubectl delete pod hexhub-0 hexhub-1""")
+    recover, start = section("Recover from a surviving volume")
+    output = shell(recover)
+    assert "Complete" in output.splitlines(), output
+    shell(start)
+    assert len(ready_pods(shell)) == 3
+    client.assert_hub_is_whole()
+
+
+def test_volumes_are_enlarged_for_the_values_of_a_complete_mirror(shell):
+    shell(install_command())
+    client = connect(shell)
+    before = ready_pods(shell)
+    expand, delete_volume = section("Enlarge the volumes")
+    shell("""kubectl patch storageclass local -p '{"allowVolumeExpansion": true}'""")
+    with client.traffic("larger volumes") as (fetches, _):
+        shell(expand)
+        wait_until_ready(shell)
+        assert ready_pods(shell) == before
+        shell(delete_volume)
+        shell.until("kubectl logs hexhub-1 | grep 'already exists'")
+        assert "already exists" in shell.try_run("kubectl exec hexhub-1 -- hexhub status").stderr
+        shell(*section("Replace a lost volume"))
+    assert not fetches.failures
+    sizes = shell("kubectl get pvc -o jsonpath={.items[*].spec.resources.requests.storage}")
+    assert sizes.split() == ["50Gi"] * 3
+
+    page = (ROOT / "docs/operations/kubernetes.md").read_text()
+    (values,) = re.findall(r"```yaml\n(settings: {HEXHUB_MIRROR_COMPLETE.*?)```", page, re.S)
+    (shell.folder / "mirror.yaml").write_text(values)
+    shell("helm upgrade hexhub k8s/chart --reuse-values -f mirror.yaml")
+    wait_until_ready(shell)
+    client.assert_hub_is_whole()
+
+
 def test_a_backup_from_before_a_rotation_restores_the_hub(shell):
     claim = {
         "apiVersion": "v1",
@@ -200,7 +240,13 @@ def test_a_backup_from_before_a_rotation_restores_the_hub(shell):
 
     before = set(ready_pods(shell).values())
     with client.traffic("rotation"):
-        shell("".join(section("Rotate the root secret")))
+        shell(
+            "".join(
+                manual.blocks(
+                    "operations/secret-rotation.md", "Rotate the root secret on Kubernetes"
+                )
+            )
+        )
         wait_until_ready(shell)
     assert not before & set(ready_pods(shell).values())
     assert shell(print_secret) != old
