@@ -71,13 +71,24 @@ class PackageFill:
         if not versions or (row := self._index.get(path)) is None:
             return
         try:
-            package = await self._files.read_package(row, remember=False)
+            row, package = await self._read_entry(name, row, priority)
         except HubError as error:
             attempts |= {gap.path: describe(error) for gap in gaps if gap.path not in attempts}
             return
         releases = {each.version: each for each in reversed(package.releases)}
         download = partial(self._tarball, name, row, row.admission, priority, attempts)
         await for_each(filter(None, map(releases.get, versions)), download, width)
+
+    async def _read_entry(
+        self, name: str, row: CachedFile, priority: Priority
+    ) -> tuple[CachedFile, wire.RegistryPackage]:
+        """After a failover, the only copy of an entry may be on the member that filled before."""
+        with suppress(Unavailable):
+            return row, await self._files.read_package(row, remember=False)
+        async with self._queue.connection(name, self._files.package, priority):
+            await self._cache.repair(row.path, priority.mark(self._files.package))
+        row = self._index.get(row.path) or row
+        return row, await self._files.read_package(row, remember=False)
 
     async def _entry(self, name: str, priority: Priority, attempts: Attempts) -> None:
         path = entry_path(name)

@@ -59,6 +59,16 @@ async def test_a_lost_file_is_pending_during_an_outage(world, node):
     assert (found.state, found.pending) == ("filling", 1)
 
 
+async def test_a_lost_entry_does_not_fail_its_tarballs(world, node):
+    checksum = mirror_of(node).index.get("packages/ash").checksum
+    await mirror_of(node).eviction.evict_path("tarballs/ash-1.0.0.tar")
+    node = await world.start("hub")
+    next(node.hub.folder.rglob(f"*{checksum.hex()[4:]}")).unlink()
+    await run_tasks(node)
+    found = await status(node)
+    assert (found.state, found.stored) == ("complete", found.files)
+
+
 @pytest.mark.parametrize("verify", ["tls", "signature"])
 async def test_only_the_setting_continues_it_after_the_rsa_cutoff(tmp_path, verify):
     async with open_world(tmp_path, serving=chained_upstream.serving) as world:
