@@ -106,6 +106,7 @@ class UpstreamSearch:
                 )
             named = [each for each in found or () if isinstance(each.get("name"), str)]
             known = self._cached[query] = (self._cache.now() + FRESH, named)
+            self._has_failed = False
         return known[1]
 
     async def _decode(self, fetched: Fetched) -> list[dict[str, object]]:
