@@ -444,19 +444,36 @@ def _owner(view: View, repository: str, package: str) -> str:
     return f"user:{full[0].username}"
 
 
+def _personal_owner(view: View, row: Publisher) -> str | None:
+    """Select among the users who own a public package, if an administrator added its publisher.
+
+    An administrator who is one of them is responsible for it. Otherwise, it outlasts a suspended owner.
+    """
+    if row.repository != PUBLIC or row.acts_for == row.created_by:
+        return None
+    if governing_organization(view, PUBLIC, row.package):
+        return None
+    rows = (each for each in view.scan(Owner, PUBLIC, row.package) if each.level == owners.FULL)
+    users = {f"user:{each.username}": view.get(User, each.username) for each in rows}
+    if row.created_by in users:
+        return row.created_by
+    active = [name for name, user in users.items() if user and not user.disabled]
+    needs_other = not row.acts_for or (row.acts_for in users and row.acts_for not in active)
+    return active[0] if active and needs_other else None
+
+
 def with_current_owner(view: View, row: Publisher, now: datetime | None) -> Publisher:
     """Return a trusted publisher with `acts_for` set to the current owner, without saving it.
 
     The owner changes when the public package is created or transferred.
     """
+    if not row.acts_for.startswith("org:") and (own := _personal_owner(view, row)):
+        row = msgspec.structs.replace(row, acts_for=own)
     kind, _, name = row.acts_for.partition(":")
-    owner = None
-    if (
-        kind == "user"
-        and (user := view.get(User, name))
-        and sso_confirmation.has_access(view, user, now)
-    ):
-        owner = _owner_behind(view, Actor(user=user), row.package)
+    owner, is_own = None, row.acts_for == row.created_by
+    if kind == "user" and (user := view.get(User, name)):
+        if sso_confirmation.has_access(view, user, now if is_own else None):
+            owner = _owner_behind(view, Actor(user=user), row.package)
     elif not kind and view.get(Package, row.repository, row.package) is not None:
         with suppress(Invalid):  # the package has no full owner
             owner = _owner(view, row.repository, row.package)

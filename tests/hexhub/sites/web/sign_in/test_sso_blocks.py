@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from hexhub.domain.accounts import invitations, users
@@ -82,17 +83,43 @@ async def test_a_cached_download_ends_at_the_creators_deadline(node, ci):
     assert (await job.get(TARBALL)).status == 200
 
 
-async def test_an_operators_publisher_outlasts_the_block_of_an_owner(node, mara):
+@pytest.fixture
+async def shared(node, mara):
+    """The job of the operator's publisher for a public package of mara and zoe."""
     async with issuing() as issuer:
         await operate(node.hub, issuers.add, "ci", issuer.url, "github")
         await mara.publish(package("side"))
+        await node.hub.user("zoe", admin=True, address="zoe@acme.example")
+        assert (await mara.put("/api/packages/side/owners/zoe", {"level": "full"})).status == 204
         claim = ("--claim", "repository=acme/core")
-        done = await node("publisher", "add", "side", "--issuer", "ci", *claim)
-        assert done.code == 0, done
-        node.hub.clock.advance(9 * DAY)
-        assert await status_of(mara) == 403
-        job = await Job(node.hub, issuer).key()
-        assert (await job.publish(package("side", "2.0.0"))).status == 201
+        assert (await node("publisher", "add", "side", "--issuer", "ci", *claim)).code == 0
+        yield Job(node.hub, issuer)
+
+
+@pytest.mark.parametrize("event", ["block", "suspension", "transfer"])
+async def test_an_operators_publisher_outlasts_an_owner(node, mara, shared, event):
+    if event == "suspension":
+        assert (await node("user", "suspend", "mara")).code == 0
+    elif event == "transfer":
+        body = {"level": "full", "transfer": True}
+        assert (await mara.put("/api/packages/side/owners/acme", body)).status == 204
+    node.hub.clock.advance(9 * DAY)
+    assert await status_of(mara) != 200
+    assert (await (await shared.key()).publish(package("side", "2.0.0"))).status == 201
+
+
+async def test_an_administrators_own_publisher_stops_despite_a_co_owner(node, shared):
+    def attribute_to_zoe(tx):  # as after a remote command
+        (row,) = tx.scan(Publisher)
+        tx.put(msgspec.structs.replace(row, created_by="user:zoe"))
+
+    await node.hub.hub.store.transact(attribute_to_zoe)
+    await node("sso", "exempt", "mara")
+    node.hub.clock.advance(9 * DAY)
+    assert (
+        "zoe, who added this publisher, has been blocked" in (await shared.exchange()).body.decode()
+    )
+    assert json.loads((await node("sso", "status", "--json")).out)["stopped_publishers"]
 
 
 async def test_a_transfer_does_not_give_a_stopped_publisher_to_the_organization(node, ci, mara):
