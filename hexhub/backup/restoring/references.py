@@ -49,7 +49,7 @@ class References:
         """Read the references from the backup's tables. Raises OSError."""
         for table in objects.REFERENCING_TABLES:
             for row in view.scan(table):
-                # A release that the upstream removed counts as hosted.
+                # An imported file, or a release that the upstream removed, counts as hosted.
                 is_hosted = objects.is_irreplaceable(row)
                 for checksum in objects.required_checksums(row):
                     reference = Reference(checksum, objects.describe(row, checksum), is_hosted)

@@ -39,9 +39,10 @@ def is_hosted(table: type[Record]) -> bool:
 
 
 def is_irreplaceable(record: Record) -> bool:
-    """Whether a backup is incomplete without a row's objects, because no upstream has them."""
+    """Whether a backup is incomplete without a row's objects, which cannot be downloaded again."""
     if isinstance(record, CachedFile):
-        return record.removed_at is not None and not record.is_fill
+        is_imported = record.is_transferred or record.validated_at is not None
+        return (is_imported or record.removed_at is not None) and not record.is_fill
     return is_hosted(type(record))
 
 

@@ -240,7 +240,7 @@ class FileStorer:
         self._failures.discard(path)
         self._freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self._now()), verified)
-        row = replace(row, is_transferred=policy.is_transfer)
+        row = replace(row, is_transferred=policy.is_transfer, validated_at=row.fetched_at)
         await self._store(fetched.held, row.checksum)
         # An offline hub cannot download the file again, so no row may precede its copies.
         await self.writer.copy_to_quorum(fetched.held, row.checksum)
