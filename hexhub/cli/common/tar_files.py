@@ -14,21 +14,35 @@ from lzma import LZMAError
 from pathlib import Path
 from typing import IO, cast
 
+from cluster.files import free_bytes
 from hexhub.backup import scratch
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 
 READ_ERRORS = (tarfile.TarError, EOFError, OSError, zlib.error, LZMAError)
+OTHER_FORMATS = {b"PK\x03\x04": "a ZIP archive", b"\x28\xb5\x2f\xfd": "compressed with zstd"}
 
 
 @contextmanager
 def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
     """Yield the archive. Raises READ_ERRORS, or Failed if the temporary directory is full."""
+    if Path(path).is_fifo():
+        raise Failed(f"{path} is a pipe: save it as a file first", ExitCode.USAGE)
     with ExitStack() as stack:
-        archive = stack.enter_context(tarfile.open(path))
+        try:
+            archive = stack.enter_context(tarfile.open(path))
+        except tarfile.ReadError:
+            if kind := OTHER_FORMATS.get(stack.enter_context(Path(path).open("rb")).read(4)):
+                raise Failed(f"{path} is {kind}: extract it first", ExitCode.USAGE) from None
+            raise
         content = cast(IO[bytes], archive.fileobj)
         # Each backward seek in a compressed file would decompress it again from the start.
         if not isinstance(content, io.BufferedReader):
-            plain = stack.enter_context(tempfile.TemporaryFile(dir=scratch.parent()))
+            advice, parent = "decompress it first, or set TMPDIR", scratch.parent()
+            # The data volume also receives the imported files.
+            if parent and free_bytes(parent) < 2 * Path(path).stat().st_size:
+                raise Failed(f"{parent} has no space to decompress and import {path}: {advice}")
+            plain = stack.enter_context(tempfile.TemporaryFile(dir=parent))
             content.seek(0)
             try:
                 shutil.copyfileobj(content, plain)
@@ -36,7 +50,6 @@ def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
             except OSError as error:
                 if error.errno != errno.ENOSPC:
                     raise
-                advice = "decompress it first, or set TMPDIR"
                 raise Failed(f"no temporary space to decompress {path}: {advice}") from None
             archive = stack.enter_context(tarfile.open(fileobj=plain, mode="r:"))
         yield archive
