@@ -81,6 +81,8 @@ def load(
             problem := digit_groups.find_problem(found.text)
         ):
             warnings.append(f"{found.label}: {problem}")
+        if name == "mirror_quota" and (problem := digit_groups.find_quota_problem(found.text)):
+            warnings.append(f"{found.label}: {problem}")
         files += [found.file] if found.file else []
     config = Config(
         sources=MappingProxyType(origins), files=tuple(files), warnings=tuple(warnings), **known

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from hexhub.findings.finding import Finding
+from hexhub.findings.finding import Finding, unchecked
 from hexhub.schema import PUBLIC
 
 SHOWN_MAX = 5
@@ -130,9 +130,20 @@ def _describe_outage(status: dict[str, Any]) -> str:
 
 
 def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:
-    """Report the age of the last import of a complete mirror, and any transfer that it lacks."""
-    message = f"the last transfer is {state['summary']}"
-    if state["missing"]:
-        yield Finding("transfer", "note", message, "import each of those, or a new full export")
+    """Report the age of the last import of a complete mirror, and the files that the hub lacks."""
+    message, listing = (
+        f"the last transfer is {state['summary']}",
+        "hexhub mirror complete exceptions",
+    )
+    if state["missing"] or state.get("gaps"):
+        command = state.get("command") or "hexhub mirror export FILE"  # before 0.11.0
+        fix = f"on the connected hub, run `{command}`, and import that file"
+        fix = f"import the skipped transfers. Or, {fix}" if state["missing"] else fix
+        yield Finding("transfer", "note", message, f"{fix}. To list the gaps, run `{listing}`")
+    elif state.get("is_comparing"):
+        yield unchecked("transfer", "the cache is being compared with the imported lists")
+    elif state.get("unconfirmed"):
+        fix = f"list them with `{listing}`. An export with --format 4 names the exceptions"
+        yield Finding("transfer", "note", message, fix, cause="transfer_unconfirmed")
     elif state["summary"]:
         yield Finding("transfer", "ok", message)

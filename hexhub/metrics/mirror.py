@@ -8,6 +8,7 @@ from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from hexhub.mirror.complete.imported_mirror import TransferStatus
 from hexhub.mirror.complete.status import State, Status
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import OpenUpstream
@@ -76,6 +77,7 @@ class MirrorCollector(Collector):
             value=float(statistics.lasting_suspension is not None),
         )
         yield from _collect_complete(statistics.complete)
+        yield from _collect_transfer(mirror.imported.status())
 
     def _collect_signature_failures(self) -> Metric:
         family = GaugeMetricFamily(
@@ -104,6 +106,22 @@ class MirrorCollector(Collector):
                 requests.add_metric([upstream.name, result], count)
             circuit.add_metric([upstream.name], float(upstream.circuit.state != "closed"))
         yield from (requests, circuit)
+
+
+def _collect_transfer(status: TransferStatus) -> Iterator[Metric]:
+    yield GaugeMetricFamily(
+        "hexhub_mirror_transfer_timestamp_seconds",
+        "Time of the upstream lists in the newest imported transfer.",
+        value=status.created_at.timestamp() if status.created_at else None,
+    )
+    files = GaugeMetricFamily(
+        "hexhub_mirror_transfer_files", "Files in the imported lists, by state.", labels=["state"]
+    )
+    counts = {"gap": status.gaps, "unconfirmed": status.unconfirmed, "excluded": status.excluded}
+    counts["stored"] = max(0, status.files - sum(counts.values()))
+    for state, count in counts.items() if status.files or status.gaps else ():
+        files.add_metric([state], count)
+    yield files
 
 
 def _collect_complete(status: Status) -> Iterator[Metric]:

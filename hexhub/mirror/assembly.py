@@ -29,6 +29,8 @@ from hexhub.mirror.complete.complete_mirror import CompleteMirror
 from hexhub.mirror.complete.coverage import Coverage
 from hexhub.mirror.complete.fill import Fill
 from hexhub.mirror.complete.gaps import GapFinder
+from hexhub.mirror.complete.imported_gaps import ImportedGapFinder
+from hexhub.mirror.complete.imported_mirror import ImportedMirror
 from hexhub.mirror.complete.package_fill import PackageFill
 from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.mirror import Mirror
@@ -58,6 +60,7 @@ from hexhub.mirror.toolchains.builds import Builds
 from hexhub.mirror.toolchains.elixir_docs import ElixirDocs
 from hexhub.mirror.toolchains.installs import Installers
 from hexhub.mirror.transfers.cache_import import CacheImport
+from hexhub.mirror.transfers.deferred_lists import DeferredLists
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
@@ -133,6 +136,9 @@ def build_mirror(
     coverage = Coverage(index, files, finder, names, rules, clock.now)
     packages = PackageFill(index, cache, files, poller, verdicts, installers, queue)
     fill = Fill(index, coverage, packages, installers, queue, clock)
+    offline_fill = OfflineFill(upstream, index, totals)
+    imported = ImportedGapFinder(index, totals, files, names, verdicts, installers)
+    imported_coverage = Coverage(index, files, imported, names, rules, clock.now)
 
     mirror = Mirror(
         upstream=upstream,
@@ -157,12 +163,15 @@ def build_mirror(
         verdicts=verdicts,
         search=UpstreamSearch(upstream, cache, files, names),
         offline=OfflineRegistry(upstream, index, files, names, totals),
-        offline_fill=OfflineFill(upstream, index, totals),
+        offline_fill=offline_fill,
         installers=installers,
         builds=builds,
         elixir_docs=ElixirDocs(index, cache, files),
         policies=policies,
-        imports=CacheImport(index, cache, files, releases, policies.of),
+        imports=CacheImport(
+            index, cache, files, releases, policies.of, DeferredLists(index, installers, builds)
+        ),
+        imported=ImportedMirror(index, cache, totals, offline_fill, imported, imported_coverage),
         signature_retries=SignatureRetries(cache, policies.of),
         prefetched=prefetched,
         transparent_use=TransparentUse(store, clock, upstream.name),

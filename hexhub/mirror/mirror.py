@@ -40,6 +40,7 @@ from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.complete.complete_mirror import CompleteMirror
+from hexhub.mirror.complete.imported_mirror import ImportedMirror
 from hexhub.mirror.complete.status import Status
 from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.path_policies import PathPolicies
@@ -127,6 +128,7 @@ class Mirror:
     elixir_docs: ElixirDocs
     policies: PathPolicies
     imports: CacheImport
+    imported: ImportedMirror
     signature_retries: SignatureRetries
     prefetched: PrefetchedFiles
     transparent_use: TransparentUse
@@ -323,7 +325,7 @@ class Mirror:
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
         tasks += [self.read_ahead.task(self.refresher.finished), self.read_ahead.toolchains.task()]
-        tasks += self.complete.tasks()
+        tasks += [*self.complete.tasks(), self.imported.task()]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:
@@ -357,6 +359,7 @@ class Mirror:
         """Cancel downloads, flush the cache index and close the upstream connections."""
         await self.read_ahead.close()
         self.complete.coverage.close()
+        self.imported.close()
         self.names.close()
         self.search.close()
         await self.cache.close()

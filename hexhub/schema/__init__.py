@@ -48,6 +48,7 @@ from hexhub.schema.downloads import DailyUsage, Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, CredentialReference, Job, OperationLock, PendingOperation
 from hexhub.schema.mirror import (
+    AbsentFile,
     CachedFile,
     CachedFileUse,
     DiscardedFill,
@@ -135,6 +136,7 @@ __all__ = [
     "EXPIRY_REASON",
     "PUBLIC",
     "UNKNOWN_SOURCE",
+    "AbsentFile",
     "AcceptedAdvisory",
     "Advisory",
     "AdvisoryDescription",

@@ -128,7 +128,9 @@ class FillFailure(Record, kw_only=True):
 class MirrorTransfer(Record, kw_only=True):
     """An export of a complete mirror, of which this hub has `imported` the first batches.
 
-    `name` is its file's name. It has only the changes since the export `base_id`, if any.
+    `name` is its file's name. It has only the changes since the export `base_id`, if any, or since
+    one of `base_repeats`, the earlier runs of that export's command. `is_intact` is whether the
+    files outside its batches arrived undamaged; None if no import has reported that.
     """
 
     id: str
@@ -138,6 +140,21 @@ class MirrorTransfer(Record, kw_only=True):
     imported: int = 0
     base_id: str | None = None
     base_name: str | None = None
+    base_repeats: tuple[str, ...] = ()
+    format: int = 3
+    is_intact: bool | None = None
+
+
+@schema.table("absent_files", key=("path",))
+class AbsentFile(Record, kw_only=True):
+    """Why a hub that imports transfers may lack a listed file.
+
+    `lacked_at` is the time of the latest transfer that named it as the exporting hub's exception.
+    """
+
+    path: str
+    lacked_at: datetime | None = None
+    was_evicted: bool = False
 
 
 @schema.table("discarded_fill", key=("id",))

@@ -167,6 +167,8 @@ async def change_mirror(site: Site) -> None:
     transfer = {"id": "a1", "name": "mirror.tar", "created_at": at, "batches": 1}
     await site.operator("POST", "/mirror/transfer", transfer)
     await site.operator("POST", "/mirror/transfer/batch?id=a1&number=0", transfer_batch.encode([]))
+    manifest = {"id": "a1", "exceptions": [tarball], "base_repeats": [], "is_intact": True}
+    await site.operator("POST", "/mirror/transfer/manifest", manifest)
     await site.operator(
         "POST", "/mirror/transfer/read", {"paths": [tarball], "lists_at": at}, writes=False
     )

@@ -50,11 +50,34 @@ def test_an_index_omits_its_files_from_a_new_export(saved, tmp_path):
     assert int(printed.split()[1]) <= 2 + PACKAGES  # the lists, and entries with another signature
 
 
-def test_an_earlier_release_refuses_it_and_names_the_remedy(saved, tmp_path):
-    node = RunningNode(tmp_path, offline(saved), releases.check_out(releases.V0_9_0))
+def test_an_earlier_release_refuses_it_and_names_the_remedy(saved, tmp_path, request):
+    release = {3: releases.V0_9_0, 4: releases.V0_10_0}[request.node.callspec.params["saved"]]
+    node = RunningNode(tmp_path, offline(saved), releases.check_out(release))
     try:
         done = node.try_command("mirror", "import", str(saved / "full.tar"))
     finally:
         assert node.stop() == 0
     assert done.code == 2
     assert "upgrade HexHub" in done.text
+
+
+def test_the_default_format_and_a_resend_reach_0_10_0(tmp_path):
+    full, later = str(tmp_path / "full.tar"), str(tmp_path / "later.tar")
+    with generated_upstream.serving(tmp_path / "upstream", PACKAGES, plain=True) as upstream:
+        (tmp_path / "upstream.pem").write_text(upstream.public_key)
+        node = RunningNode(tmp_path, upstream.settings)
+        try:
+            node.command("mirror", "complete", "on", "--wait")
+            node.command("mirror", "export", full)
+            node.command("mirror", "export", later, "--since", full, "--resend", "lib0")
+        finally:
+            assert node.stop() == 0
+    (tmp_path / "old").mkdir()
+    node = RunningNode(tmp_path / "old", offline(tmp_path), releases.check_out(releases.V0_10_0))
+    try:
+        for words in (("import", full), ("evict", "lib0"), ("import", later)):
+            node.command("mirror", *words)
+        counts = node.operator("GET", "/mirror/stats")["kept"]
+    finally:
+        assert node.stop() == 0
+    assert counts["packages"]["files"] == PACKAGES

@@ -29,7 +29,7 @@ def main():
             node = RunningNode(root, upstream.settings)
             try:
                 node.command("mirror", "complete", "on", "--wait")
-                node.command("mirror", "export", str(root / "full.tar"))
+                node.command("mirror", "export", str(root / "full.tar"), "--format", str(FORMAT))
                 for number in range(PACKAGES):
                     upstream.publish(f"lib{number}")
                 files = upstream.stats()["files"]

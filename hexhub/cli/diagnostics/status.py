@@ -75,6 +75,8 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
     if (complete := stats.get("complete")) and complete["state"] != "off":
         cached = size(complete["bytes"]) if complete["bytes"] else cached
         first = f"{cached} cached from {upstream['url']}. Complete mirror: {complete['summary']}."
+    if transfer := stats.get("last_transfer"):
+        first += f" Last transfer: {transfer}."
     return " ".join([first, *(states or offline)])
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 from hexhub.schema import PUBLIC
 
-FORMAT = 3
-"""The newest export format, for a complete mirror. Other exports use 1, which every release imports,
-or 2 with vendors or sources. Earlier releases refuse a format instead of ignoring its new parts."""
+FORMAT = 4
+"""The newest export format. A complete mirror uses 3 or 4. Other exports use 1, which every release
+imports, or 2 with vendors or sources. Earlier releases refuse a format instead of ignoring its new parts."""
 MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB

@@ -3,27 +3,32 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.common.transfers import Upload
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, show
-from hexhub.cli.mirroring import bundle_index
+from hexhub.cli.mirroring import bundle, bundle_index
 from hexhub.cli.mirroring.bundle_index import ExportIndex, digest
 from hexhub.cli.mirroring.mirror import FETCH_TIMEOUT_S, file_result, progress
 from hexhub.clock import SYSTEM_CLOCK
-from hexhub.formats.repository import transfer_batch
+from hexhub.errors import Malformed
+from hexhub.formats.repository import envelope, registry, transfer_batch
+from hexhub.formats.repository.resource_path import entry_path, tarball_path
 
 ROUTE = "/mirror/transfer"
 DAMAGED = "it is damaged: transfer the export again"
+EXCEPTIONS_PER_REQUEST = 500
 
 Row = dict[str, Any]
 
@@ -38,7 +43,10 @@ class Batch(msgspec.Struct):
 
 
 class Transfer(msgspec.Struct, kw_only=True):
-    """The manifest's description of a complete mirror's export. `summary` is the mirror's state."""
+    """The manifest's description of a complete mirror's export. `summary` is the mirror's state.
+
+    Since format 4, `exceptions` has the listed files that neither it nor its bases have.
+    """
 
     id: str
     name: str
@@ -46,14 +54,28 @@ class Transfer(msgspec.Struct, kw_only=True):
     summary: str
     base_id: str | None = None
     base_name: str | None = None
+    base_repeats: list[str] = []
+    format: int = 3
     batches: list[Batch] = []
+    exceptions: list[str] = []
+
+
+class Selection(NamedTuple):
+    """The options of `mirror export` that need a complete mirror."""
+
+    since: str | None
+    format: int | None
+    resend: frozenset[str]
 
 
 class CompleteExport:
     """Selects the files that changed since an earlier export, and builds this one's index."""
 
-    def __init__(self, options: Options, file: str, status: Row, since: str | None) -> None:
-        self._options = options
+    def __init__(self, options: Options, file: str, status: Row, selection: Selection) -> None:
+        self._options, self._resend, since = options, selection.resend, selection.since
+        self.unmatched = set(selection.resend)
+        self.lacking: set[str] = set()
+        """The listed files that the export has not met yet."""
         self.status = status
         self.index_path = Path(file + bundle_index.SUFFIX)
         if since and bundle_index.path_of(since).resolve() == self.index_path.resolve():
@@ -62,7 +84,9 @@ class CompleteExport:
             )
         base = bundle_index.read(bundle_index.path_of(since)) if since else None
         self._earlier = base.digests if base else set()
-        self.index = ExportIndex(secrets.token_hex(16), Path(file).name)
+        number = selection.format or (base.export_format if base else 3)
+        self.index = ExportIndex(secrets.token_hex(16), Path(file).name, export_format=number)
+        self.index.base_id = base.id if base else None
         self.transfer = Transfer(
             id=self.index.id,
             name=self.index.name,
@@ -70,20 +94,35 @@ class CompleteExport:
             summary=status["summary"],
             base_id=base.id if base else None,
             base_name=base.name if base else None,
+            base_repeats=base.repeats if base else [],
+            format=number,
         )
         self.size = 0
 
     def add(self, path: str, sha256: str) -> bool:
         """Add a file outside the batches to the index, and return whether it has changed."""
         self.index.digests.add(found := digest(path, sha256))
-        return found not in self._earlier
+        return self._is_resent(path.removeprefix(bundle.FILES)) or found not in self._earlier
+
+    def _is_resent(self, path: str) -> bool:
+        if is_resent := bool(self._resend) and transfer_batch.subject_of(path) in self._resend:
+            self.unmatched.discard(transfer_batch.subject_of(path))
+        return is_resent
+
+    def expect(self, versions: bytes) -> None:
+        """Note the files that the exported `versions` lists. The hub has verified it."""
+        payload = envelope.read_unverified(versions, size_max=bundle.FILE_SIZE_MAX)
+        for each in registry.decode_versions(payload).packages:
+            self.lacking.add(entry_path(each.name))
+            self.lacking.update(tarball_path(each.name, version) for version in each.versions)
 
     def write_batches(self, write: Callable[[str, bytes], None], lists_at: str) -> None:
         """Download the changed packages, and pass each batch to `write`."""
         paths, size = list[str](), 0
         for row in progress(self._list_packages(), self.status["stored"], "Exporting packages"):
             found = digest(row["path"], row["sha256"])
-            if found in self._earlier and not row["has_flags"]:
+            if not (self._is_resent(row["path"]) or row["has_flags"]) and found in self._earlier:
+                self.lacking.discard(row["path"])
                 self.index.digests.add(found)
                 continue
             paths.append(row["path"])
@@ -92,6 +131,10 @@ class CompleteExport:
                 self._write_batch(write, paths, lists_at)
                 paths, size = [], 0
         self._write_batch(write, paths, lists_at)  # even an empty one fails after a pause
+        if self.transfer.format > 3:
+            self.transfer.exceptions = sorted(
+                e for e in self.lacking if e.isascii() and e.isprintable()
+            )
 
     def _list_packages(self) -> Iterator[Row]:
         after = ""
@@ -110,14 +153,17 @@ class CompleteExport:
         if files := transfer_batch.decode(data):
             for each in files:
                 self.add(each.path, hashlib.sha256(each.body).hexdigest())
+                self.lacking.discard(each.path)
                 self.size += len(each.body)
             name, batches = f"batches/{len(self.transfer.batches)}", self.transfer.batches
+            if self.transfer.format > 3:
+                name, data = f"{name}.tar", transfer_batch.to_tar(files)
             tls_only = sum(each.tls_only for each in files)
             batches.append(Batch(name, hashlib.sha256(data).hexdigest(), len(files), tls_only))
             write(name, data)
 
 
-def begin_export(options: Options, file: str, since: str | None) -> CompleteExport | None:
+def begin_export(options: Options, file: str, selection: Selection) -> CompleteExport | None:
     """Return None unless the hub has a complete mirror. Raises Failed."""
     try:
         status = options.request("GET", "/mirror/complete")
@@ -126,24 +172,42 @@ def begin_export(options: Options, file: str, since: str | None) -> CompleteExpo
             raise
     else:
         if status["state"] != "off":
-            return CompleteExport(options, file, status, since)
-    if since:
-        raise Failed("--since needs a complete mirror: `hexhub mirror complete on`", ExitCode.USAGE)
+            return CompleteExport(options, file, status, selection)
+    if any(selection):
+        option = "--since" if selection.since else "--format"
+        problem = f"{option} needs a complete mirror: `hexhub mirror complete on`"
+        raise Failed(problem, ExitCode.USAGE)
     return None
 
 
 def begin_import(options: Options, transfer: Transfer) -> int:
     """Return the number of batches that an interrupted run has imported. Raises Failed."""
     body = msgspec.to_builtins(transfer) | {"batches": len(transfer.batches)}
-    del body["summary"]
+    for name in ("summary", "base_repeats", "exceptions", *["format"] * (transfer.format == 3)):
+        del body[name]  # 0.10.0 refuses an unknown field
     try:
         return int(options.request("POST", ROUTE, body=body)["imported"])
     except Failed as error:
-        if not is_unknown_route(error):
+        if not (is_unknown_route(error) or "format is unknown" in str(error).replace(":", "")):
             raise
+        release = "0.10.0" if transfer.format == 3 else "0.11.0"
         raise Failed(
-            "nothing was imported: for a complete mirror, upgrade the hub to 0.10.0 or later"
+            f"nothing was imported: for this complete mirror, upgrade the hub to {release} or later"
         ) from None
+
+
+def record_manifest(options: Options, transfer: Transfer, *, is_intact: bool) -> None:
+    """Send the exceptions, and whether the files outside the batches arrived undamaged."""
+    paths = transfer.exceptions
+    for start in reversed(range(0, max(1, len(paths)), EXCEPTIONS_PER_REQUEST)):
+        body: Row = {"id": transfer.id, "base_repeats": transfer.base_repeats}
+        body["exceptions"] = paths[start : start + EXCEPTIONS_PER_REQUEST]
+        body["is_intact"] = None if start else is_intact
+        try:
+            options.request("POST", f"{ROUTE}/manifest", body=body)
+        except Failed as error:
+            if not is_unknown_route(error):  # 0.10.0 follows only the chain of transfers
+                raise
 
 
 def import_batches(
@@ -153,8 +217,7 @@ def import_batches(
     problems, batches = list[Row](), list(enumerate(transfer.batches))
     counts = Counter(had=sum(batch.files for _, batch in batches[:start]))
     for number, batch in progress(batches[start:], len(batches) - start, "Importing packages"):
-        data = read(batch.path)
-        if isinstance(data, str) or is_damaged(batch.sha256, data):
+        if (data := _read_batch(transfer, batch, read(batch.path))) is None:
             problems.append(file_result(batch.path, "failed", DAMAGED))
             counts["failed"] += max(0, batch.files - 1)
             continue
@@ -171,17 +234,34 @@ def import_batches(
     return problems, counts
 
 
+def _read_batch(transfer: Transfer, batch: Batch, data: Upload | str) -> Upload | None:
+    """Return a batch as the admin API accepts it; None if it is damaged."""
+    if isinstance(data, str) or is_damaged(batch.sha256, data):
+        return None
+    if transfer.format == 3:
+        return data
+    try:
+        body = transfer_batch.encode(transfer_batch.from_tar(b"".join(data)))
+    except Malformed:
+        return None
+    return Upload(io.BytesIO(body), len(body))
+
+
 def report_transfer(options: Options, transfer: Transfer, *, as_json: bool) -> None:
-    """Print the hub's newest transfer. Raises Failed if it needs one that the hub lacks."""
-    state = options.request("GET", ROUTE)
+    """Print the hub's newest transfer. Raises Failed if the hub has a gap or lacks a transfer."""
+    while (state := options.request("GET", ROUTE)).get("is_comparing"):
+        pass  # each request waits for the comparison
     if not as_json:
         show(None, False, f"Exported mirror: {transfer.summary}\nLast transfer: {state['summary']}")
-    if state["missing"]:
-        raise Failed(
-            f"the releases of {', '.join(state['missing'])} are missing: "
-            "import that too, or a new export without --since",
-            ExitCode.PARTIAL,
-        )
+    command = state.get("command") or "hexhub mirror export FILE"  # before 0.11.0
+    remedy = f"run this on the connected hub, and import its file:\n  {command}"
+    if missing := ", ".join(state["missing"]):
+        problem = f"the releases of {missing} are missing: import that too, or {remedy}"
+        raise Failed(problem, ExitCode.PARTIAL)
+    if state.get("gaps"):
+        listing = with_hub("hexhub mirror complete exceptions")
+        problem = f"the mirror has gaps, which `{listing}` lists. To close them, {remedy}"
+        raise Failed(problem, ExitCode.PARTIAL)
 
 
 def upload(options: Options, route: str, query: Mapping[str, str], data: Upload) -> Any:

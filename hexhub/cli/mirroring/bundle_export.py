@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import shlex
 import tarfile
@@ -17,7 +18,9 @@ from typing import Any
 import click
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.local_node import warn
 from hexhub.cli.common.transfers import replacing
 from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -30,7 +33,7 @@ from hexhub.cli.mirroring import (
     source_requests,
     trust,
 )
-from hexhub.cli.mirroring.bundle_batches import CompleteExport
+from hexhub.cli.mirroring.bundle_batches import CompleteExport, Selection
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
@@ -43,6 +46,7 @@ from hexhub.cli.mirroring.mirror import (
     select_upstream,
     upstream_query,
 )
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.schema import PUBLIC
 
 IN_MEMORY_MAX = 1024 * 1024
@@ -52,7 +56,10 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 @mirror.command("export")
 @example("mirror.tar")
 @example("mirror.tar --upstream oban")
+@example("week-1.tar --format 4")
 @example("week-2.tar --since week-1.tar.index")
+@example("week-3.tar --since week-2.tar.index --resend plug,jason")
+@example("project.tar --requested")
 @click.argument("file", type=click.Path(dir_okay=False))
 @click.option(
     "--upstream",
@@ -66,10 +73,38 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
     metavar="INDEX",
     help="Omit the files of an earlier export of a complete mirror, given its .index file.",
 )
+@click.option(
+    "--resend",
+    multiple=True,
+    metavar="NAME,...",
+    help="With --since, export all files of these packages again. `installs/` names the Hex and "
+    "rebar3 installers, and `builds/` Elixir and OTP. Repeatable.",
+)
+@click.option(
+    "--format",
+    "number",
+    type=click.IntRange(3, bundle.FORMAT),
+    metavar="NUMBER",
+    help="The format of a complete mirror's export. Scanners can inspect format 4, which needs "
+    "0.11.0 on the importing hub.",
+    show_default="that of --since, or 3",
+)
+@click.option(
+    "--requested",
+    is_flag=True,
+    help="Export only the requested and prefetched files, even from a complete mirror.",
+)
 @as_json
 @click.pass_obj
 def mirror_export(
-    options: Options, file: str, upstreams: tuple[str, ...], since: str | None, as_json: bool
+    options: Options,
+    file: str,
+    upstreams: tuple[str, ...],
+    since: str | None,
+    resend: tuple[str, ...],
+    number: int | None,
+    requested: bool,
+    as_json: bool,
 ) -> None:
     """Export the cache and its upstream signatures for an air-gapped hub.
 
@@ -77,13 +112,28 @@ def mirror_export(
     from sources are exported as last fetched. A complete mirror exports every package without
     revalidating each, and also writes FILE.index.
     """
+    selection = Selection(since, number, frozenset(" ".join(resend).replace(",", " ").split()))
+    if requested and any(selection):
+        raise Failed("use --requested without --since, --resend and --format", ExitCode.USAGE)
+    if resend and not since:
+        raise Failed("--resend needs --since: a full export has every package", ExitCode.USAGE)
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
+    complete = None if requested else bundle_batches.begin_export(options, file, selection)
+    try:
+        _export(options, file, named, complete, as_json)
+    except Failed as error:
+        if complete is None or error.aborts_batch:
+            raise
+        advice = "To export only the requested files, use --requested instead"
+        raise Failed(f"{str(error).rstrip('.')}. {advice}", error.exit_code) from None
+
+
+def _export(
+    options: Options, file: str, named: list[str], complete: CompleteExport | None, as_json: bool
+) -> None:
     sources, evicted = source_requests.exportable(options)
-    complete = bundle_batches.begin_export(options, file, since)
     is_skipped = (named or sources) and is_public_disabled(options)
-    sections = {
-        PUBLIC: {"files": []} if is_skipped else _section(options, is_complete=bool(complete))
-    }
+    sections = {PUBLIC: {"files": []} if is_skipped else _section(options, complete=complete)}
     sections |= {name: _section(options, name) for name in named}
     if complete:
         sources = [
@@ -98,6 +148,10 @@ def mirror_export(
             ]
             for row in section.get("removed", ()):
                 row["repeated"] = not complete.add(f"{name}/{row['name']}", row["version"])
+            if "facts" in section:
+                section["facts"] = [
+                    row for row in section["facts"] if _is_new_fact(complete, name, row)
+                ]
     # Not in the manifest, because the name may be withheld.
     omitted = evicted + [
         row
@@ -117,6 +171,7 @@ def mirror_export(
         ):
             _write_members(options, archive, Path(file).parent, manifest, files, complete)
         if complete:
+            complete.index.include_repeated(complete.index_path)
             complete.index.write(complete.index_path)
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
@@ -133,6 +188,8 @@ def mirror_export(
         text += (
             f"\nTo export only later changes, add --since {shlex.quote(str(complete.index_path))}"
         )
+    if complete and complete.unmatched:
+        warn(f"--resend matches no stored file of {', '.join(sorted(complete.unmatched))}")
     if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
         text = f"{_describe_stale(failed)}\n{text}"
     if unknown := len(stale) - len(failed):
@@ -167,7 +224,13 @@ def _write_members(
     for name, row in progress(files, len(files), "Exporting"):
         query = upstream_query(name) | {"path": row["path"]}
         with options.open("GET", "/mirror/bytes", query=query) as response:
-            _write(archive, bundle.folder_of(name) + row["path"], response.chunks, folder)
+            chunks: Iterable[bytes] = response.chunks
+            if complete and _is_index(row):  # it may have changed since it was listed
+                chunks = [body := b"".join(chunks)]
+                row["sha256"] = hashlib.sha256(body).hexdigest()
+                if (name, row["path"]) == (PUBLIC, "versions") and complete.transfer.format > 3:
+                    complete.expect(body)
+            _write(archive, bundle.folder_of(name) + row["path"], chunks, folder)
     sources = manifest.get("sources", [])
     for row in progress(sources, len(sources), "Exporting sources"):
         query = {"url": row["url"], "kind": row["kind"]}
@@ -185,7 +248,7 @@ def _write_members(
         complete.transfer.created_at = min(map(datetime.fromisoformat, times))
         complete.write_batches(lambda name, data: _write(archive, name, [data], folder), lists_at)
         manifest = manifest | {
-            "format": bundle.FORMAT,
+            "format": complete.transfer.format,
             "transfer": msgspec.to_builtins(complete.transfer),
         }
         _write(archive, bundle.MANIFEST, [_encode_manifest(manifest)], folder)
@@ -200,6 +263,12 @@ def _encode_manifest(manifest: Mapping[str, Any]) -> bytes:
     return data
 
 
+def _is_new_fact(complete: CompleteExport, upstream: str, row: Mapping[str, Any]) -> bool:
+    """An advisory of a package with 900 releases has 900 records, but the entry has it once."""
+    path = f"facts/{upstream}/{row['package']}/{row['version']}"
+    return not row.get("is_in_entry") and complete.add(path, json.dumps(row))
+
+
 def _is_index(row: Mapping[str, Any]) -> bool:
     """Whether a file lists others. Its time matters even if its content is unchanged."""
     is_list = row["path"].endswith((".csv", ".signed", "/builds.txt"))
@@ -207,11 +276,11 @@ def _is_index(row: Mapping[str, Any]) -> bool:
 
 
 def _section(
-    options: Options, upstream: str = PUBLIC, *, is_complete: bool = False
+    options: Options, upstream: str = PUBLIC, *, complete: CompleteExport | None = None
 ) -> dict[str, list[dict[str, Any]]]:
     """Revalidate an upstream's files, and return its part of the manifest."""
     query = upstream_query(upstream)
-    list_files = partial(_cached_files, options, query, is_complete=is_complete)
+    list_files = partial(_cached_files, options, query, complete)
     cached = [row for row in list_files() if not row.get("unrequested")]  # the fill renews those
     evicted = bundle_entries.missing_entries(cached)
     refreshed = _refresh(options, query, sorted(cached + evicted, key=bundle.export_order))
@@ -239,10 +308,11 @@ def _section(
 
 
 def _cached_files(
-    options: Options, query: Mapping[str, str], *, is_complete: bool
+    options: Options, query: Mapping[str, str], complete: CompleteExport | None
 ) -> list[dict[str, Any]]:
-    if is_complete:  # the batches have its packages
-        rows = options.request("GET", f"{bundle_batches.ROUTE}/files")["files"]
+    if complete:  # the batches have its packages
+        listed = options.request("GET", f"{bundle_batches.ROUTE}/files")
+        rows, complete.lacking = listed["files"], set(listed.get("lacking", ()))
     else:
         rows = options.request("GET", "/mirror/kept", query=query)
     return sorted(
@@ -320,7 +390,7 @@ def _write(archive: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder:
         for chunk in chunks:
             spooled.write(chunk)
         entry = tarfile.TarInfo(name)
-        entry.size = spooled.tell()
+        entry.size, entry.mtime = spooled.tell(), int(SYSTEM_CLOCK.timestamp())
         spooled.seek(0)
         archive.addfile(entry, spooled)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import tarfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -13,7 +12,7 @@ import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
-from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
+from hexhub.cli.common.tar_files import READ_ERRORS
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.mirroring import (
@@ -21,6 +20,7 @@ from hexhub.cli.mirroring import (
     bundle_advisories,
     bundle_batches,
     bundle_index,
+    bundle_members,
     source_requests,
     trust,
 )
@@ -36,11 +36,12 @@ from hexhub.cli.mirroring.mirror import (
 from hexhub.schema import PUBLIC
 
 FACTS_PER_REQUEST = 50
+MISSING = "missing from the export"
 TRUNCATED = "If the file is truncated or damaged, transfer it again"
 
 
 @mirror.command("import")
-@click.argument("file", type=click.Path(exists=True, dir_okay=False))
+@click.argument("file", type=click.Path(exists=True))
 @click.option(
     "--trust-tls",
     is_flag=True,
@@ -52,9 +53,9 @@ TRUNCATED = "If the file is truncated or damaged, transfer it again"
 def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -> None:
     """Import a mirror export from another hub.
 
-    Each file is verified like a download from the upstream. A cached file that was validated more
+    FILE is the export, or the directory into which it was extracted. Each file is verified like a download from the upstream. A cached file that was validated more
     recently is retained, and upstream removals are applied. After an interruption, repeat the command.
-    Exit code 10: the export of a complete mirror needs an earlier one, which the hub lacks.
+    Exit code 10: after the import of a complete mirror, the hub has a gap or lacks an earlier export.
     """
     if file.endswith(bundle_index.SUFFIX):
         raise Failed(
@@ -62,21 +63,15 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
         )
     results, unlisted = [], None
     try:
-        with open_tar(file) as archive:
-            # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
-            entries = {entry.name.removeprefix("./"): entry for entry in archive}
-            if (
-                bundle.MANIFEST in entries
-                and entries[bundle.MANIFEST].size > bundle.MANIFEST_SIZE_MAX
-            ):
+        with bundle_members.open_export(file) as members:
+            manifest = members(bundle.MANIFEST)
+            if manifest is not None and len(manifest) > bundle.MANIFEST_SIZE_MAX:
                 raise Failed(
                     f"the export's manifest exceeds the limit of {bundle.MANIFEST_SIZE_MAX >> 20} MiB: "
                     "evict unused files on the exporting hub, and export again",
                     ExitCode.USAGE,
                 )
-            sections, sources, transfer = _read_manifest(
-                _open_member(archive, entries.get(bundle.MANIFEST), bundle.MANIFEST_SIZE_MAX)
-            )
+            sections, sources, transfer = _read_manifest(manifest)
             unsigned = [name for name, each in sections.items() if each.has_tls_only]
             if (
                 transfer
@@ -89,15 +84,18 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
 
             def read(name: str) -> Upload | str:
                 """Return a member, or the reason why it cannot be imported."""
-                if name in entries and entries[name].size > bundle.FILE_SIZE_MAX:
+                data = members(name)
+                if data is not None and len(data) > bundle.FILE_SIZE_MAX:
                     return f"it exceeds the limit of {bundle.FILE_SIZE_MAX >> 20} MiB"
-                data = _open_member(archive, entries.get(name), bundle.FILE_SIZE_MAX)
-                return "missing from the export" if data is None else data
+                return MISSING if data is None else data
 
             for name, section in sections.items():
                 results += label_results(name, _import_section(options, name, section, read))
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
+            if transfer:
+                is_intact = not any(r["why"] in (MISSING, bundle_batches.DAMAGED) for r in results)
+                bundle_batches.record_manifest(options, transfer, is_intact=is_intact)
             # With a wrong key, every file of the batches would fail too.
             if transfer and not any(
                 r["path"] in bundle.LISTS and r["status"] == "failed" for r in results
@@ -129,15 +127,38 @@ def _import_section(
         return [file_result("*", "failed", f"{error}: add it first with `hexhub vendor add`")]
     # Retained tarballs are not imported: no signed file has their checksums.
     rows = [row for row in section.files if not row.get("removed_at")]
-    results, superseded = [], set[str]()
-    for row in progress(rows, len(rows), "Importing"):
-        data, subject = (
-            read(bundle.folder_of(upstream) + row["path"]),
-            _checksum_subject(row["path"]),
-        )
-        results.append(_import_file(options, query, row, data, subject in superseded))
-        if results[-1]["status"] in ("superseded", "removed"):
-            superseded |= _subjects_listed_in(row["path"])
+    by_path, superseded = {row["path"]: row for row in rows}, set[str]()
+
+    def read_intact(path: str) -> Upload | str:
+        data = read(bundle.folder_of(upstream) + path)
+        is_unsigned = path.startswith(("installs/", "builds/", "docs/"))
+        if is_unsigned and not isinstance(data, str):
+            is_damaged = bundle_batches.is_damaged(by_path[path].get("sha256"), data)
+            return bundle_batches.DAMAGED if is_damaged else data
+        return data
+
+    def send(path: str) -> dict[str, Any]:
+        # Mix rejects a list whose signature is another list's.
+        other = path.removesuffix(".signed") if path.endswith(".signed") else f"{path}.signed"
+        if other in by_path and isinstance(problem := read_intact(other), str):
+            return file_result(path, "failed", problem)
+        is_superseded = _checksum_subject(path) in superseded
+        result = _import_file(options, query, by_path[path], read_intact(path), is_superseded)
+        if result["status"] in ("superseded", "removed"):
+            superseded.update(_subjects_listed_in(path))
+        return result
+
+    sent = {path: send(path) for path in progress(by_path, len(by_path), "Importing")}
+    # A list awaits its builds, and a build that replaces one awaits the list's other builds.
+    deferred = [path for path, result in sent.items() if result["status"] == "deferred"]
+    for path in sorted(deferred, key=lambda path: not _checksum_subject(path)):
+        sent[path] = send(path)
+        if sent[path]["status"] == "had":
+            sent[path] = file_result(path, "fetched")
+        elif sent[path]["status"] == "deferred":
+            advice = f"export again, and add --resend {path.partition('/')[0]}/ to any --since"
+            sent[path] = file_result(path, "deferred", f"{sent[path]['why']}: {advice}")
+    results = list(sent.values())
     results += _import_facts(options, query, section.facts)
     results += bundle_advisories.import_records(options, query, section.advisories)
     for name, version, at in section.removals:
@@ -239,16 +260,6 @@ def _read_section(section: Any) -> Section:
         section.get("advisories"),
         {(row["name"], row["version"]) for row in listed if row.get("repeated")},
     )
-
-
-def _open_member(
-    archive: tarfile.TarFile, entry: tarfile.TarInfo | None, size_max: int
-) -> Upload | None:
-    """The content of an entry; None when it is missing, not a regular file, or too big."""
-    if entry is None or not entry.isreg() or entry.size > size_max:
-        return None
-    file = archive.extractfile(entry)
-    return Upload(file, entry.size) if file is not None else None
 
 
 def _import_file(

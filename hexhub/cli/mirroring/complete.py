@@ -78,7 +78,10 @@ def show_status(options: Options, wait: bool, as_json: bool) -> None:
 @click.pass_obj
 @explain_unknown_route("0.10.0")
 def list_exceptions(options: Options, as_json: bool) -> None:
-    """List the files that failed or are excluded, with their reasons."""
+    """List the files that failed or are excluded, with their reasons.
+
+    An offline hub that imports transfers lists its gaps, and the exporting hub's exceptions.
+    """
     value = options.request("GET", f"{PATH}/exceptions")
     rows = [(each["path"], each["reason"], (each["retry_at"] or "")[:16]) for each in value]
     table = format_table(rows, ("FILE", "REASON", "NEXT ATTEMPT"))

@@ -41,6 +41,10 @@ EXPORT_HINT = (
     "hexhub: hosted packages are not part of a mirror export. To transfer them, run "
     "`hexhub package export DIR --lock FILE`"
 )
+OFFLINE_EVICTION = (
+    "\nThe hub is offline, so nothing will be fetched again: only an import restores these files. "
+    "To evict only the releases that the upstream removed, use --removed."
+)
 STATUS_LABELS = {"had": "already cached"}
 CIRCUIT_STATES = {
     "closed": "in use (circuit closed)",
@@ -207,7 +211,7 @@ def _fetch_from_sources(
 def _fetch_plugins(
     options: Options, rows: list[dict[str, Any]], platforms: Iterable[str], seen: set[str]
 ) -> Iterator[dict[str, Any]]:
-    """Replace the row of each rebar3 plugin on Hex with the results for its files.
+    """Replace the row of each rebar3 plugin on Hex or in Git with the results for its files.
 
     No lock file requires a version, so a plugin that cannot be cached remains external.
     """
@@ -220,6 +224,12 @@ def _fetch_plugins(
         if plugin in plugins:
             continue
         plugins.add(plugin)
+        if "://" in plugin:  # no lock file has its commit, so all branches and tags are cached
+            fetched = source_requests.prefetch(
+                options, {"url": plugin, "commit": "HEAD"}, platforms
+            )
+            pending += map(_as_optional, fetched)
+            continue
         try:
             releases = _resolve(options, PUBLIC, plugin)
             files = [file for each in releases for file in _fetch(options, each, docs=False)]
@@ -521,7 +531,9 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
         f"requests  {_sums(status['requests'])}",
         f"responses {_sums(value['answers'])}",
         f"refused   {_sums(value['refused'])}",
-        f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream",
+        f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream"
+        + "; to delete them, run hexhub mirror evict --removed"
+        * bool(value.get("removed_upstream")),
     ]
     if (ahead := value.get("read_ahead")) and (ahead["enabled"] or ahead["files"]):
         share = f", {ahead['used_bytes'] / ahead['bytes']:.0%} used" if ahead["bytes"] else ""
@@ -581,7 +593,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     show(results, as_json, text)
     if bad:
         raise Failed(
-            "evict the damaged files; they will be fetched again on demand. "
+            "evict the damaged files; they will be fetched again on demand, or by an import if the hub is offline. "
             "If a reason names a setting or a public key, check that first",
             ExitCode.FAILURE,
         )
@@ -589,6 +601,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
 
 @mirror.command("evict")
 @example("plug")
+@example("--removed")
 @example("--quota 10000000000 --dry-run")
 @click.argument("package", required=False)
 @click.option("--path", help="One file, as `mirror show` lists it.")
@@ -596,6 +609,11 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     "--quota",
     type=Size(),
     help="Evict the least recently used files until the cache fits this size, such as 20G.",
+)
+@click.option(
+    "--removed",
+    is_flag=True,
+    help="Evict only the releases that the upstream removed, of PACKAGE or of all packages.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
 @upstream_option
@@ -606,24 +624,30 @@ def mirror_evict(
     package: str | None,
     path: str | None,
     quota: int | None,
+    removed: bool,
     dry_run: bool,
     upstream: str | None,
     as_json: bool,
 ) -> None:
     """Evict a package, one file or the least recently used files.
 
-    Packages published to this hub are not affected.
+    Packages published to this hub are not affected. An offline hub cannot fetch an evicted file again.
     """
-    if sum(each is not None for each in (package, path, quota)) != 1:
-        raise Failed("specify exactly one of PACKAGE, --path and --quota", ExitCode.USAGE)
+    if sum(each is not None for each in (removed or package, path, quota)) != 1:
+        raise Failed(
+            "specify exactly one of PACKAGE, --path and --quota, or --removed", ExitCode.USAGE
+        )
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
+    body |= {"removed": True} if removed else {}  # an earlier release refuses the field
     query = select_upstream(options, upstream)
     value = options.request("POST", "/mirror/evict", query=query, body=body)
     rows = [(row["path"], format_size(row["size"]), _last_use(row)) for row in value]
     size = format_size(sum(row["size"] for row in value))
     verb = "would be evicted" if dry_run else "evicted"
-    show(
-        value,
-        as_json,
-        format_table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}",
+    text = (
+        format_table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}"
     )
+    if not as_json and not all(row.get("removed_at") for row in value):
+        status = options.request("GET", "/mirror/stats", query=query)["upstream"]
+        text += OFFLINE_EVICTION * (status["offline"] and not status.get("paused"))
+    show(value, as_json, text)

@@ -371,6 +371,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
     s.FillFailure: (Managed("the complete mirror, for each listed file that it lacks"),),
     s.DiscardedFill: (Expires("mirror_read_ahead", "after 30 days"),),
+    s.AbsentFile: (Accumulates("a listed file that a transfer lacked, or that was evicted"),),
     s.MirrorTransfer: (Accumulates("an imported export of a complete mirror"),),
     s.PrefetchedFile: (Accumulates("a file that an operator prefetches"),),
     s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),

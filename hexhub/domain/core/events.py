@@ -133,6 +133,7 @@ CHANGES: Mapping[str, str] = {
     "mirror.settings": "changed the settings of the mirror",
     "mirror.refresh": "started a refresh of cached packages",
     "mirror.evict": "evicted cached packages",
+    "mirror.import": "started the import of the mirror transfer {name}",
     "upstream.add": "added the upstream {name}",
     "upstream.change": "changed the upstream {name}",
     "upstream.remove": "removed the upstream {name}",

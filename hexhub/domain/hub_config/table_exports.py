@@ -132,6 +132,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.DiscardedFill,
         s.FillFailure,
         s.MirrorTransfer,
+        s.AbsentFile,
         s.PrefetchedFile,
         s.ReleaseFacts,
         s.SourceRepository,

@@ -10,7 +10,7 @@ from itertools import takewhile
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.operations import complete_mirror
+from hexhub.domain.operations import complete_mirror, mirror_transfers
 from hexhub.formats.packages.version import Version
 from hexhub.formats.repository import resource_path
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, PrefetchedFile
@@ -131,6 +131,8 @@ def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> N
             continue
         if old:
             tx.delete(old)
+            if upstream == PUBLIC:
+                mirror_transfers.record_eviction(tx, path)
         if use := tx.get(CachedFileUse, key):
             tx.delete(use)
 

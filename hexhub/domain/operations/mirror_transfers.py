@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.core import cluster_version
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
-from hexhub.schema import MirrorTransfer
+from hexhub.schema import AbsentFile, MirrorTransfer
+
+EXCEPTIONS_RELEASE = "0.11.0"
+PATH_LENGTH_MAX = 400
+"""Keys of `AbsentFile` are truncated to this, because the upstream can list any version."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +25,8 @@ class TransferState:
 
     newest: MirrorTransfer
     missing: list[str]
+    base: MirrorTransfer | None
+    """The newest transfer that was imported whole, with all that it needs."""
 
     def describe(self, now: datetime) -> str:
         """Return one sentence without its capital letter and period."""
@@ -30,12 +38,15 @@ class TransferState:
         return text
 
 
-def begin(tx: Transaction, transfer: MirrorTransfer) -> int:
+def begin(tx: Transaction, origin: Origin, transfer: MirrorTransfer, now: datetime) -> int:
     """Record a transfer, and return how many of its batches to skip. Raises MemberTooOld.
 
     A finished one starts over, which replaces any file that was lost or evicted since.
     """
     cluster_version.require(tx, COMPLETE_RELEASE, "the import of a complete mirror")
+    if transfer.format > 3:
+        cluster_version.require(tx, EXCEPTIONS_RELEASE, f"the import of format {transfer.format}")
+    audit.record(tx, origin, "mirror.import", {"name": transfer.name, "id": transfer.id}, now)
     if (old := tx.get(MirrorTransfer, transfer.id)) is None:
         tx.put(transfer)
     return old.imported if old and old.imported < old.batches else 0
@@ -47,17 +58,59 @@ def record_batch(tx: Transaction, id: str, number: int) -> None:
         tx.put(replace(row, imported=number + 1))
 
 
+def record_manifest(
+    tx: Transaction, id: str, exceptions: Iterable[str], repeats: list[str], is_intact: bool | None
+) -> None:
+    """Record a part of a transfer's exceptions, and whether its other files were intact."""
+    row = tx.get(MirrorTransfer, id)
+    if row is None or not cluster_version.all_members_run(tx, EXCEPTIONS_RELEASE):
+        return
+    tx.put(replace(row, base_repeats=tuple(repeats), is_intact=row.is_intact or is_intact))
+    for path in (each[:PATH_LENGTH_MAX] for each in exceptions):
+        old = tx.get(AbsentFile, path) or AbsentFile(path=path)
+        tx.put(replace(old, lacked_at=max(row.created_at, old.lacked_at or row.created_at)))
+
+
+def record_eviction(tx: Transaction, path: str) -> None:
+    """Mark a deleted file, because format 3 cannot show whether the exporting hub had it."""
+    if cluster_version.all_members_run(tx, EXCEPTIONS_RELEASE) and any(tx.scan(MirrorTransfer)):
+        tx.put(replace(tx.get(AbsentFile, path) or AbsentFile(path=path), was_evicted=True))
+
+
 def state(view: View) -> TransferState | None:
     """Return None if the hub has imported no transfer."""
     rows = {row.id: row for row in view.scan(MirrorTransfer)}
     if not rows:
         return None
-    newest, missing = max(rows.values(), key=lambda row: row.created_at), []
-    row: MirrorTransfer | None = rows.pop(newest.id)
-    while row is not None:
-        if row.imported < row.batches:
+    whole: set[str | None] = {None}
+    while found := {
+        row.id
+        for row in rows.values()
+        if row.id not in whole and _is_imported(row) and not whole.isdisjoint(_bases(row))
+    }:
+        whole |= found
+    earlier = {id for row in rows.values() for id in _bases(row)}
+    # Exports have the same time while the upstream is unavailable.
+    ordered = sorted(
+        rows.values(), key=lambda e: (e.created_at, e.id not in earlier, e.id in whole)
+    )
+    base, missing = next((each for each in reversed(ordered) if each.id in whole), None), []
+    row: MirrorTransfer | None = rows.pop(ordered[-1].id)
+    # A whole transfer replaces every older one.
+    while row and row.id not in whole and not (base and base.created_at > row.created_at):
+        if not _is_imported(row):
             missing.append(row.name)
-        if row.base_id is not None and row.base_id not in rows:
+        known = sorted(rows.keys() & _bases(row), key=whole.__contains__)
+        if row.base_id and not known:
             missing.append(row.base_name or row.base_id)
-        row = rows.pop(row.base_id or "", None)
-    return TransferState(newest, missing[::-1])
+        row = rows.pop(known[-1]) if known else None
+    return TransferState(ordered[-1], missing[::-1], base)
+
+
+def _bases(row: MirrorTransfer) -> tuple[str | None, ...]:
+    return row.base_id, *row.base_repeats
+
+
+def _is_imported(row: MirrorTransfer) -> bool:
+    is_intact = row.format == 3 if row.is_intact is None else row.is_intact
+    return is_intact and row.imported == row.batches

@@ -1,4 +1,4 @@
-"""Detects a period that is probably a thousands separator, which every parser reads as a decimal."""
+"""Detects mistyped numbers: a period as a thousands separator, or a quota without its unit."""
 
 import re
 
@@ -11,3 +11,10 @@ def find_problem(text: str) -> str | None:
     whole, decimals = found.groups()
     read = f"{whole}.{decimals}".rstrip("0").rstrip(".")
     return f"{text} means {read}, not {whole}{decimals}: write it without a period"
+
+
+def find_quota_problem(text: str) -> str | None:
+    """Explain a mirror quota such as `50`, which is a number of bytes below one megabyte."""
+    if re.fullmatch(r"[1-9]\d{0,5}", text.strip()) is None:
+        return None
+    return f"{text} means {text} bytes, which evicts nearly every file: add a unit, as in {text}G"

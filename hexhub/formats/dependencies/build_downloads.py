@@ -65,7 +65,7 @@ class Nif:
 
 @dataclass(frozen=True, slots=True)
 class Plugin:
-    """A rebar3 plugin. `package` is `NAME` or `NAME@REQUIREMENT`, or empty for another source."""
+    """A rebar3 plugin. `package` is `NAME`, `NAME@REQUIREMENT` or a Git URL, or else empty."""
 
     name: str
     package: str
@@ -186,6 +186,8 @@ def _plugin(name: str, *rest: str) -> Plugin:
             return Plugin(name, name + requirement)
         case ("pkg", package):
             return Plugin(name, package + requirement)
+        case ("git" | "git_subdir", url, *_) if url.startswith(('"https://', '"http://')):
+            return Plugin(name, url.strip('"'))
     return Plugin(name, "")
 
 

@@ -88,6 +88,12 @@ class Inventory:
         """Return the key that identifies a file among those of all upstreams."""
         return self._index.key(path)
 
+    def removed(self, package: str | None) -> list[CachedFile]:
+        """Return the tarballs whose releases the upstream has removed, of one package or of all."""
+        prefix = "" if package is None else f"tarballs/{package}-"
+        rows = (self.get(path) for path in sorted(self._index.removed) if path.startswith(prefix))
+        return [row for row in rows if row and row.removed_at]
+
     @property
     def removed_count(self) -> int:
         """The number of tarballs whose releases the upstream has removed."""

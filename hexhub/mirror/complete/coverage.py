@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, OrderedDict
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from datetime import datetime, timedelta
 
 import msgspec
@@ -22,7 +22,7 @@ from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, GapFinder, Packa
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
-from hexhub.schema import CachedFileUse, FillFailure
+from hexhub.schema import AbsentFile, CachedFileUse, FillFailure
 
 RECHECK_EVERY = timedelta(hours=1)
 """For the incomplete packages. A rule can expire without a change of any row."""
@@ -109,7 +109,9 @@ class Coverage:
             if record is FillFailure:
                 self._dirty.add(key[0])
                 self.changed.set()
-            elif record is CachedFileUse and key[0].startswith(INSTALLERS):
+            elif record is AbsentFile or (
+                record is CachedFileUse and key[0].startswith(INSTALLERS)
+            ):
                 self._note_file(key[0])
 
     async def update(self) -> None:
@@ -140,11 +142,15 @@ class Coverage:
         elif old is not new:
             self._dirty.update(await self._files.on_thread(lambda: new.changed_since(old)))
 
+    def recheck(self) -> None:
+        """Have the next update examine the incomplete packages."""
+        self._dirty.update(self._incomplete)
+
     def _note_due(self) -> None:
         now, (revision, at) = self._now(), self._rechecked
         if revision != self._revision() or abs(now - at) >= RECHECK_EVERY:
             self._rechecked = (self._revision(), now)
-            self._dirty.update(self._incomplete)
+            self.recheck()
         elif self.missing[Cause.FAILED]:
             waiting = self._incomplete.items()
             self._dirty.update(
@@ -239,8 +245,14 @@ class Coverage:
             each.failed for each in packages if each.failed_since and each.failed_since < time
         )
 
-    async def exceptions(self, after: str = "", *, only_failed: bool = False) -> AsyncIterator[Gap]:
-        """Yield the failed and excluded files, by package and then by path."""
+    def failed_packages(self) -> list[str]:
+        """Return the names of the packages with a failed file."""
+        return sorted(name for name, each in self._incomplete.items() if each.failed)
+
+    async def exceptions(
+        self, after: str = "", causes: Collection[Cause] = (Cause.FAILED, Cause.EXCLUDED)
+    ) -> AsyncIterator[Gap]:
+        """Yield the files that are missing for these causes, by package and then by path."""
         after_name = (
             INSTALLERS
             if after.startswith(INSTALLERS)
@@ -249,9 +261,8 @@ class Coverage:
         names = (
             name
             for name, each in self._incomplete.items()
-            if each.failed or (each.excluded and not only_failed)
+            if any(getattr(each, cause) for cause in causes)
         )
-        causes = (Cause.FAILED,) if only_failed else (Cause.FAILED, Cause.EXCLUDED)
         for name in sorted(name for name in names if name >= after_name):
             for gap in sorted((await self.examine(name)).gaps, key=lambda gap: gap.path):
                 if gap.cause in causes and (name, gap.path) > (after_name, after):

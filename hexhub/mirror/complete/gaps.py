@@ -79,12 +79,7 @@ class GapFinder:
 
     async def find(self, name: str, versions: ListEntries) -> PackageGaps:
         """Compare a package with `versions`. This sends no request."""
-        if name == INSTALLERS:
-            found = await self._of_installers()
-        elif name in versions:
-            found = await self._of_package(name, versions)
-        else:
-            found = PackageGaps()
+        found = await self._compare(name, versions)
         with self._index.store.view() as view:
             failures = {row.path: row for row in view.scan(FillFailure, name)}
         for path in [each for each in failures if is_installer_list(each)]:
@@ -94,9 +89,13 @@ class GapFinder:
             _apply_failures(found, failures, entry_path(name))
         return found
 
-    async def _of_installers(self) -> PackageGaps:
+    async def _compare(
+        self, name: str, versions: ListEntries, *, with_used: bool = True
+    ) -> PackageGaps:
+        if name != INSTALLERS:
+            return await self._of_package(name, versions) if name in versions else PackageGaps()
         try:
-            wanted = await self._installers.selectable(with_newest=True)
+            wanted = await self._installers.selectable(with_newest=True, with_used=with_used)
             is_cached = self._installers.is_current
             gaps = [Gap(path) for path, sums in wanted.items() if not await is_cached(path, sums)]
         except HubError as error:

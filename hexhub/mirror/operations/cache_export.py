@@ -28,15 +28,27 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
     current file has a reason if the export must warn about it.
     """
     result = await _revalidate(mirror, path)
-    if path.startswith("installs/") and result.status != "stale":
+    folder, _, used = path.partition("/")
+    if folder in ("installs", "builds") and result.status != "stale":
+        source = mirror.installers if folder == "installs" else mirror.builds
         try:
-            for file in await mirror.installers.successors(path.removeprefix("installs/")):
-                download = partial(mirror.installers.get, file)
-                await wait_for_download(mirror, f"installs/{file}", download)
+            for file in await source.successors(used):
+                await wait_for_download(mirror, f"{folder}/{file}", partial(source.get, file))
+                mirror.index.record_request(f"{folder}/{file}")  # read-ahead may have fetched it
         except HubError as error:
             reason = f"the list selects a newer build, which cannot be fetched: {error}"
             return FileResult(path, result.status, reason)
     return result
+
+
+async def signed_versions(mirror: Mirror, name: str) -> set[str]:
+    """Return the releases whose flags are all in the cached entry, which no list contradicts."""
+    try:
+        known = await mirror.releases.cached_package(name)
+    except HubError:
+        return set()
+    agreeing = {version for version, each in known.releases.items() if not each.contradiction}
+    return agreeing - known.retained.keys()
 
 
 async def _revalidate(mirror: Mirror, path: str) -> FileResult:

@@ -61,6 +61,12 @@ async def other_files(mirror: Mirror) -> list[CachedFile]:
     return rows
 
 
+async def lacking_installers(mirror: Mirror) -> list[str]:
+    """Return the installers that the lists select, and the cache lacks. Raises Unavailable."""
+    wanted = (await mirror.installers.selectable(with_newest=True)).items()
+    return [path for path, sums in wanted if not await mirror.installers.is_current(path, sums)]
+
+
 async def list_packages(mirror: Mirror, after: str) -> tuple[list[CachedFile], str | None]:
     """Return the files of the packages after a name, and the name for the next call."""
     index, entries = mirror.index, list[CachedFile]()

@@ -21,6 +21,8 @@ from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.transfers.file_result import FileResult
 
+HEAD = "HEAD"
+"""Stands for the current branches and tags, instead of a locked commit."""
 EXTERNAL = "external"
 """The status of a download that the build would still request from another host."""
 CACHED = ("had", "fetched")
@@ -59,7 +61,7 @@ async def fetch_git_dependency(
 ) -> list[FileResult]:
     """Cache a Git dependency with its NIFs and submodules, and report its other downloads."""
     results = [await _fetch_commit(sources, text, commit)]
-    if results[0].status not in CACHED:
+    if results[0].status not in CACHED or commit == HEAD:
         return results
     url = outbound_url.parse(text)
 
@@ -114,12 +116,15 @@ async def _fetch_commit(sources: Sources, text: str, commit: str) -> FileResult:
         url = outbound_url.parse(text)
     except Malformed:
         return FileResult(text, EXTERNAL, "it is not a public HTTP or HTTPS URL")
-    if not url.without_git().segments or not COMMIT.fullmatch(commit):
+    if not url.without_git().segments or not (commit == HEAD or COMMIT.fullmatch(commit)):
         return FileResult(url.url, EXTERNAL, "the lock file names no repository and commit")
     repositories = sources.repositories
 
     async def fetch() -> bool:
         had = row = repositories.cached(url)
+        if commit == HEAD:
+            await repositories.note_spelling(await repositories.refresh(url), url)
+            return had is not None
         if row is None or not await repositories.has_commit(row, commit):
             had, row = None, await repositories.refresh(url)
         if not await repositories.has_commit(row, commit):

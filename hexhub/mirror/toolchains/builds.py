@@ -13,7 +13,7 @@ import io
 import re
 import zipfile
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import lru_cache
 
@@ -81,10 +81,10 @@ class Builds:
         """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
         return LISTS if _name(file) == LIST else _build_policy(await self._listed_checksum(file))
 
-    async def selectable(self) -> dict[str, set[str]]:
+    async def selectable(self, new: Mapping[str, bytes] | None = None) -> dict[str, set[str]]:
         """Return the builds in use and their successors, with the listed checksum of each.
 
-        This sends no request. Raises Unavailable.
+        `new` replaces cached lists. This sends no request. Raises Unavailable.
         """
         cached = [row async for rows in self._index.batches("builds/") for row in rows]
         found = {}
@@ -93,12 +93,25 @@ class Builds:
             listed = self._index.get(f"{folder}/{LIST}")
             if listed is None or file == LIST or not self._usage.includes(row):
                 continue
-            sums = await self._read_checksums(listed)
-            name = file.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1])
+            body = (new or {}).get(listed.path)
+            sums, name = (
+                _parse_checksums(body) if body else await self._read_checksums(listed),
+                _stem(file),
+            )
             for each in (name, *_successors(name, sums)):
                 if _SUM.fullmatch(sums.get(each, "")):
                     found[f"{folder}/{each}{file.removeprefix(name)}"] = {sums[each]}
         return found
+
+    async def successors(self, file: str) -> list[str]:
+        """Return the builds that a job may now select instead of `file`. Raises Unavailable."""
+        (folder, _, name), listed = file.rpartition("/"), self._index.get(list_path(file))
+        found = _successors(_stem(name), await self._read_checksums(listed) if listed else ())
+        return [f"{folder}/{each}{name.removeprefix(_stem(name))}" for each in sorted(found)]
+
+    def policy_in(self, body: bytes, file: str) -> CachePolicy:
+        """Return a build's cache policy by a list that is not cached. Raises NotFound."""
+        return _build_policy(_checksum_in(_parse_checksums(body), file))
 
     async def is_current(self, path: str, wanted: set[str]) -> bool:
         """Whether a build is cached with its listed checksum."""
@@ -116,15 +129,25 @@ class Builds:
 
     async def _listed_checksum(self, file: str, newer_than: datetime | None = None) -> bytes | None:
         """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
-        folder, _, name = file.rpartition("/")
-        listed = await self._cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
-        sums = await self._read_checksums(listed.row)
-        found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
-        if found is None:
-            raise NotFound
-        if found and not _SUM.fullmatch(found):
-            raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
-        return bytes.fromhex(found) or None
+        listed = await self._cache.get(list_path(file), LISTS, newer_than=newer_than)
+        return _checksum_in(await self._read_checksums(listed.row), file)
+
+
+def _checksum_in(sums: Mapping[str, str], file: str) -> bytes | None:
+    if (found := sums.get(_stem(_name(file)))) is None:
+        raise NotFound
+    if found and not _SUM.fullmatch(found):
+        raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
+    return bytes.fromhex(found) or None
+
+
+def _stem(name: str) -> str:
+    return name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1])
+
+
+def list_path(file: str) -> str:
+    """Return the path of the list in a file's folder."""
+    return f"builds/{file.rpartition('/')[0]}/{LIST}"
 
 
 def is_list(file: str) -> bool:

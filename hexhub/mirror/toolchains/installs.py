@@ -10,7 +10,7 @@ import base64
 import binascii
 import hashlib
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 
@@ -88,6 +88,13 @@ class Installers:
             rows, signature = _list_policies(file.removesuffix(".signed"))
             return signature if file.endswith(".signed") else rows
         return (await self._build_policy(file))[0]
+
+    def policy_in(self, body: bytes, file: str) -> CachePolicy:
+        """Return a build's cache policy by a list that is not cached. Raises NotFound."""
+        name = _list_of(match) if (match := BUILD.fullmatch(file)) else ""
+        if not (wanted := {row[1].lower() for row in _rows(body) if _file(name, row) == file}):
+            raise NotFound
+        return self.policy_of(file, wanted)
 
     async def _build_policy(
         self, file: str, newer_than: datetime | None = None
@@ -198,19 +205,28 @@ class Installers:
                 found[signed.path] = (listed.fetched_at, _list_policies(name)[1])
         return found
 
-    async def selectable(self, *, with_newest: bool = False) -> dict[str, set[str]]:
+    async def selectable(
+        self,
+        new: Mapping[str, bytes] | None = None,
+        *,
+        with_newest: bool = False,
+        with_used: bool = True,
+    ) -> dict[str, set[str]]:
         """Return the builds for the Elixir and OTP versions in use.
 
         `with_newest` adds the newest and the last tested ones for every version. Each path has its
-        listed SHA-512 checksums. This sends no request. Raises Unavailable.
+        listed SHA-512 checksums. `new` replaces cached lists. This sends no request. Raises Unavailable.
         """
         cached = [row async for rows in self._index.batches("installs/") for row in rows]
-        used = (row.path for row in cached if self._usage.includes(row))
+        used = (row.path for row in cached if with_used and self._usage.includes(row))
         builds = list(filter(None, (BUILD.fullmatch(each.partition("/")[2]) for each in used)))
         found: dict[str, set[str]] = {}
         for name in (*NEW_LISTS, *OLD_LISTS) if with_newest else sorted(set(map(_list_of, builds))):
-            listed = self._index.get_any(f"installs/{name}")
-            rows = _rows(await self._files.read(listed)) if listed else []
+            listed, body = (
+                self._index.get_any(f"installs/{name}"),
+                (new or {}).get(f"installs/{name}"),
+            )
+            rows = _rows(body or (await self._files.read(listed) if listed else b""))
             files = [_file(name, row) for row in rows]
             # The setup script names these versions if a newer client fails.
             known = NEWEST_HEX if name.startswith("hex") else NEWEST_REBAR3
@@ -245,6 +261,12 @@ def _select(name: str, rows: list[list[str]], build: re.Match[str] | None = None
         if len(found) == SELECTED_MAX:
             break
     return list(found)
+
+
+def list_path(file: str) -> str:
+    """Return the path of the list that a build or signature belongs to, or of the list itself."""
+    build = BUILD.fullmatch(file)
+    return f"installs/{_list_of(build) if build else file.removesuffix('.signed')}"
 
 
 def _list_of(build: re.Match[str]) -> str:

@@ -32,6 +32,7 @@ from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.signatures import list_agreement, verification
 from hexhub.mirror.signatures.signed_lists import SignedLists, versions_entry
+from hexhub.mirror.transfers.deferred_lists import DeferredLists, list_of
 from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import CachedFile, ReleaseFacts
@@ -50,7 +51,9 @@ class CacheImport:
         files: VerifiedFiles,
         releases: ReleaseStatuses,
         cache_policy: Callable[[str], Awaitable[CachePolicy]],
+        toolchains: DeferredLists,
     ) -> None:
+        self._toolchains = toolchains
         self._index = index
         self._cache = cache
         self._files = files
@@ -59,6 +62,10 @@ class CacheImport:
         self._cache_policy = cache_policy
         self._lock = asyncio.Lock()
 
+    async def policy_of(self, path: str) -> CachePolicy:
+        """Return the cache policy of an imported file. Raises NotFound."""
+        return self._toolchains.policy(path) or await self._cache_policy(path)
+
     async def add_file(
         self, path: str, fetched: Fetched, at: datetime, since: datetime | None = None
     ) -> FileResult:
@@ -66,8 +73,10 @@ class CacheImport:
 
         `since` is when the exporting hub downloaded it. Raises NotFound, BadUpstreamResponse.
         """
-        policy = await self._cache_policy(path)
+        policy = await self.policy_of(path)
         async with self._lock:
+            if listed := list_of(path):
+                return await self._add_toolchain_file(listed, path, policy, fetched, at)
             if path.startswith((PACKAGES, "tarballs/", "docs/")):
                 add = self._add_package if path.startswith(PACKAGES) else self._add_archive
                 result = await add(path, policy, fetched, at)
@@ -84,6 +93,40 @@ class CacheImport:
             if path == "versions" or self._lists_validated_at() != before:
                 await self._apply_lists()
             return result
+
+    async def _add_toolchain_file(
+        self, listed: str, path: str, policy: CachePolicy, fetched: Fetched, at: datetime
+    ) -> FileResult:
+        deferred, signature = self._toolchains.deferred, f"{listed}.signed"
+        old, result = self._index.get(path), FileResult(path, "fetched")
+        is_change = old is not None and old.checksum != fetched.checksum
+        if path == listed:
+            deferred.pop(listed, None)
+            deferred.pop(signature, None)
+        is_new_list = (
+            path == listed and old and is_change and not self._is_superseded(old, fetched, at)
+        )
+        if is_new_list or (path == signature and listed in deferred):
+            await policy.verify(path, fetched, old)
+            deferred[path] = Fetched.small(fetched.read(), fetched.etag, info=fetched.info), at
+        elif is_change and listed in deferred and (absent := await self._absent_builds(listed)):
+            return _deferred(path, absent)  # the cached list still needs the earlier content
+        else:
+            result = await self._store_if_newer(path, policy, fetched, at)
+        if listed in deferred:
+            if lacking := await self._toolchains.lacking(listed):
+                return _deferred(path, lacking) if path in deferred else result
+            for each in deferred.keys() & {listed, signature}:
+                await self._store_if_newer(
+                    each, await self._cache_policy(each), *deferred.pop(each)
+                )
+        self._index.retain(path)
+        return result
+
+    async def _absent_builds(self, listed: str) -> set[str]:
+        return {
+            each for each in await self._toolchains.lacking(listed) if not self._index.get(each)
+        }
 
     async def add_batch(
         self, files: Sequence[TransferredFile], *, trust_tls: bool
@@ -266,6 +309,11 @@ class CacheImport:
                 entry = await self._files.previous_entry(row) or unreadable
                 if not self._record_unlisted(entry, lists):
                     await self._removals.evict_package(name, lists.as_of)
+
+
+def _deferred(path: str, lacking: set[str]) -> FileResult:
+    why = f"the hub retains its earlier list, because the new one selects {min(lacking)}"
+    return FileResult(path, "deferred", why)
 
 
 def _matches(row: CachedFile, lists: SignedLists) -> bool:

@@ -155,6 +155,7 @@ WRITE = (
     "POST /mirror/resolve",
     "POST /mirror/transfer",
     "POST /mirror/transfer/batch",
+    "POST /mirror/transfer/manifest",
     "POST /mirror/transfer/read",
     "POST /names/allowed",
     "DELETE /names/allowed/{repository}/{name}",

@@ -6,7 +6,7 @@ from hexhub.domain.operations import mirror_settings
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.mirror.complete.gaps import Gap
+from hexhub.mirror.complete.gaps import Cause, Gap
 from hexhub.mirror.complete.status import State, Status
 from hexhub.schema import PUBLIC
 from hexhub.sites.operator.framework.paging import items_needed, list_page
@@ -46,9 +46,16 @@ async def set_enabled(call: Call, *, enabled: bool) -> object:
     paginated=True,
 )
 async def list_exceptions(call: Call, *, after: Query[str | None]) -> object:
-    """List the upstream's files that the complete mirror has failed to cache, or must not request."""
-    gaps, limit = list[Gap](), items_needed(call)
-    async for gap in require_mirror(call, PUBLIC).complete.coverage.exceptions(after or ""):
+    """List the upstream's files that the complete mirror has failed to cache, or must not request.
+
+    An offline hub with transfers lists the files that it lacks. A gap has the cause `failed`.
+    """
+    gaps, limit, mirror = list[Gap](), items_needed(call), require_mirror(call, PUBLIC)
+    async for gap in (
+        mirror.imported.coverage.exceptions(after or "", list(Cause))
+        if await mirror.imported.update()
+        else mirror.complete.coverage.exceptions(after or "")
+    ):
         gaps.append(gap)
         if len(gaps) == limit:
             break

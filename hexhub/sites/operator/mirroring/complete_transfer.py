@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from dataclasses import asdict
+from unicodedata import category
 
 from aiohttp.web import Response, StreamResponse
 
@@ -16,18 +17,21 @@ from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.mirror.complete.imported_mirror import TransferStatus
 from hexhub.mirror.operations import complete_export
 from hexhub.schema import PUBLIC, MirrorTransfer
 from hexhub.sites.operator.framework.pipeline import (
     READ,
     WRITE,
     caching_pipeline,
+    operator_origin,
     require_unrevoked,
 )
 from hexhub.sites.operator.framework.specs import BYTES, Query, Scope, Spec
 from hexhub.sites.operator.mirroring.mirror import (
     CACHED_FILE,
     FILE_RESULT,
+    TRANSFER_STATUS,
     require_mirror,
     serialize_file,
 )
@@ -36,16 +40,22 @@ from hexhub.sites.operator.mirroring.mirror_transfer import parse_time
 routes = Routes(caching_pipeline)
 
 TEXT_LENGTH_MAX = 1000
+ITEMS_MAX = 1000
 
 
 @routes.get("/mirror/transfer/files", allow=READ)
-@Spec(scope=Scope.NODE_STATE, returns={"files": [CACHED_FILE]})
+@Spec(scope=Scope.NODE_STATE, returns={"files": [CACHED_FILE], "lacking": "[str]"})
 async def list_other_files(call: Call) -> object:
-    """List a complete mirror's files for an export, except its entries and tarballs."""
+    """List a complete mirror's files for an export, except its entries and tarballs.
+
+    `lacking` has the installers that its lists select, and that it has not stored.
+    """
     mirror = require_mirror(call, PUBLIC)
     complete_export.require_exportable(mirror)
+    lacking = await complete_export.lacking_installers(mirror)
     rows = await complete_export.other_files(mirror)
-    return {"files": await time_slices.gather(serialize_file(mirror, row) for row in rows)}
+    files = await time_slices.gather(serialize_file(mirror, row) for row in rows)
+    return {"files": files, "lacking": lacking}
 
 
 @routes.get("/mirror/transfer/packages", allow=READ)
@@ -81,16 +91,10 @@ async def read_batch(call: Call, *, paths: list[str], lists_at: str) -> StreamRe
 
 
 @routes.get("/mirror/transfer", allow=READ)
-@Spec(returns="{created_at: time|null, summary: str|null, missing: [str]}")
+@Spec(returns=TRANSFER_STATUS)
 async def show_state(hub: Hub) -> object:
-    """Describe the newest imported export of a complete mirror, and name the `missing` ones."""
-    with hub.store.view() as view:
-        state = mirror_transfers.state(view)
-    return {
-        "created_at": state and state.newest.created_at,
-        "summary": state and state.describe(hub.now()),
-        "missing": state.missing if state else [],
-    }
+    """Describe the newest imported export of a complete mirror, and what an offline hub lacks."""
+    return (await hub.mirror.imported.current() if hub.mirror else TransferStatus()).as_json()
 
 
 @routes.post("/mirror/transfer", allow=WRITE)
@@ -104,12 +108,18 @@ async def begin_import(
     batches: int,
     base_id: str | None,
     base_name: str | None,
+    format: int | None,
 ) -> object:
     """Record the import of a complete mirror's export. An earlier run `imported` some batches."""
     require_mirror(call, PUBLIC)
     texts = filter(None, (id, name, base_id, base_name))
-    if not (id.isalnum() and len(id) <= 64 and 0 <= batches < 1 << 31) or any(
-        len(each) > TEXT_LENGTH_MAX or not each.isprintable() for each in texts
+    if (
+        not (id.isalnum() and len(id) <= 64 and 0 <= batches < 1 << 31)
+        or any(
+            len(each) > TEXT_LENGTH_MAX or any(category(char)[0] == "C" for char in each)
+            for each in texts
+        )
+        or format not in (None, 3, 4)
     ):
         raise Invalid({"id": "the export's description is invalid"})
     transfer = MirrorTransfer(
@@ -119,8 +129,34 @@ async def begin_import(
         batches=batches,
         base_id=base_id,
         base_name=base_name,
+        format=format or 3,
     )
-    return {"imported": await call.hub.store.transact(mirror_transfers.begin, transfer)}
+    begin = mirror_transfers.begin
+    return {
+        "imported": await call.hub.store.transact(begin, operator_origin(call), transfer, call.now)
+    }
+
+
+@routes.post("/mirror/transfer/manifest", allow=WRITE)
+@Spec(idempotent=True, returns="{}", audit=True, may_be_empty=("exceptions", "base_repeats"))
+async def record_manifest(
+    call: Call, *, id: str, exceptions: list[str], base_repeats: list[str], is_intact: bool | None
+) -> object:
+    """Record listed files that a transfer's hub lacked, and the earlier runs of its base's export.
+
+    The last call states whether the files outside the batches arrived undamaged.
+    """
+    require_mirror(call, PUBLIC)
+    is_valid = all(each.isalnum() and len(each) <= 64 for each in (id, *base_repeats))
+    is_valid = is_valid and all(
+        each and each.isascii() and each.isprintable() for each in exceptions
+    )
+    if not is_valid or len(exceptions) + len(base_repeats) > ITEMS_MAX:
+        raise Invalid({"id": "the export's description is invalid"})
+    await call.hub.store.transact(
+        mirror_transfers.record_manifest, id, exceptions, base_repeats, is_intact
+    )
+    return {}
 
 
 @routes.post("/mirror/transfer/batch", allow=WRITE)
@@ -144,6 +180,7 @@ async def import_batch(
         files = await asyncio.to_thread(transfer_batch.decode, data)
     except Malformed as error:
         raise Invalid({"body": str(error)}) from None
+    mirror.imported.batch_at = mirror.now()
     results = await mirror.imports.add_batch(files, trust_tls=trust_tls)
     await mirror.facts.flush()
     if not await mirror.flush():

@@ -13,7 +13,6 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.derived import time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import split_package
-from hexhub.domain.operations import mirror_transfers
 from hexhub.errors import (
     BadUpstreamResponse,
     HubError,
@@ -25,6 +24,7 @@ from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.mirror.complete.imported_mirror import TransferStatus
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import trust_report
 from hexhub.mirror.signatures.trust import (
@@ -49,6 +49,9 @@ COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: 
     excluded: int, bytes: int, remaining_bytes: int|null, remaining_seconds: int|null,
     lacking_bytes: int, is_stopped: bool, uncopied_files: int|null,
     uncopied_by_member: {'*': int|null}}"""
+
+TRANSFER_STATUS = """{created_at: time|null, summary: str|null, missing: [str], is_comparing: bool,
+    files: int, gaps: int, unconfirmed: int, excluded: int, command: str|null}"""
 
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
@@ -219,12 +222,29 @@ async def verify(call: Call, *, path: str) -> object:
     may_be_empty=("package",),
 )
 async def evict(
-    call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
+    call: Call,
+    *,
+    path: str | None,
+    package: str | None,
+    quota: int | None,
+    removed: bool | None,
+    dry_run: bool,
 ) -> object:
-    """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
+    """Evict a path, a package or the files over a quota. `dry_run` only lists them.
+
+    `removed` selects only the releases that the upstream removed, of one package or of all.
+    """
     mirror, package = _select_package(call, package)
     prefetched: list[str] = []
-    if path is not None:
+    if removed:
+        if path is not None or quota is not None:
+            raise Invalid({"removed": "cannot be combined with a path or a quota"})
+        if package is not None and not mirror.cached.of_package(package):
+            raise NotFound(f"{package} has no cached files")
+        await mirror.totals.read()  # it finds them after a start
+        rows = mirror.cached.removed(package)
+        prefetched = mirror.prefetched.among(row.path for row in rows)
+    elif path is not None:
         prefetched = mirror.prefetched.among([path])
         is_evicted = mirror.cached.get(path) is None and (
             prefetched or mirror.eviction.has_facts(path)
@@ -244,7 +264,7 @@ async def evict(
         if path is not None:
             await mirror.eviction.evict_path(path)
         else:
-            await mirror.eviction.evict_in_batches(rows, for_quota=package is None)
+            await mirror.eviction.evict_in_batches(rows, for_quota=package is None and not removed)
         await mirror.flush()
         await mirror.prefetched.unmark(prefetched)
     return value
@@ -313,7 +333,9 @@ async def show_suspension(hub: Hub) -> object:
     upstream: {url: str, offline: bool, paused: bool,
     key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, under_way=in_flight: int}, last_transfer: str|null,
-    complete: """
+    transfer: """
+    + TRANSFER_STATUS
+    + ", complete: "
     + COMPLETE_STATUS
     + "}",
     query=UPSTREAM,
@@ -333,8 +355,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         if each.requested_files
     }
     circuit, current = mirror.upstream.circuit, mirror.statistics()
-    with mirror.store.view() as view:
-        transfer = mirror_transfers.state(view) if mirror.is_public else None
+    transfer = await mirror.imported.current() if mirror.is_public else TransferStatus()
     return {
         "kept": kept,
         "stored": {
@@ -350,7 +371,8 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
         "removed_upstream": totals.overall.removed,
         "answers": {"hit": 0, "miss": 0, **current.answers},
         "complete": current.complete.as_json(),
-        "last_transfer": transfer and transfer.describe(mirror.now()),
+        "last_transfer": transfer.summary,
+        "transfer": transfer.as_json(),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {
             "url": mirror.upstream.settings.urls["repo"],

@@ -62,6 +62,8 @@ async def set_override(call: Call, *, name: str, value: str | None) -> object:
     )
     if problem := digit_groups.find_problem(value or ""):
         change_notices.warn(NoticeKind.AMBIGUOUS_NUMBER, problem)
+    if name == "quota" and (problem := digit_groups.find_quota_problem(value or "")):
+        change_notices.warn(NoticeKind.AMBIGUOUS_NUMBER, problem)
     return _serialize(call.hub)
 
 

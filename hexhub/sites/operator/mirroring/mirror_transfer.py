@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
+from itertools import groupby
+from typing import cast
 
 import msgspec
 
-from cluster import ClusterError, View
+from cluster import ClusterError
 from hexhub.errors import (
     BadUpstreamResponse,
     Invalid,
@@ -127,7 +130,7 @@ async def import_file(
         why = "its name is hosted or reserved on this hub"
         return asdict(FileResult(path, "skipped", why))
     try:
-        size_max = (await mirror.policies.of(path)).size_max
+        size_max = (await mirror.imports.policy_of(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
             fetched = Fetched.large(spooled, etag, ResponseInfo(over_tls=trust_tls))
@@ -182,21 +185,32 @@ async def import_removal(call: Call, *, name: str, version: str, at: str) -> obj
 @Spec(
     scope=Scope.NODE_STATE,
     returns="""[{package: str, version: str, entry_at: time|null, flags: [object],
-    listing: object|null}]""",
+    listing: object|null, is_in_entry: bool}]""",
     query={"after": str | None} | UPSTREAM,
     paginated=True,
 )
 async def list_facts(call: Call) -> object:
-    """List the advisories, security retirements and list entries recorded for upstream releases."""
+    """List the advisories, security retirements and list entries recorded for upstream releases.
+
+    With `is_in_entry`, the package's signed entry has the same facts.
+    """
     mirror = require_mirror(call)
     with suppress(ClusterError):  # an export must work without a quorum
         await mirror.facts.flush()
 
-    def serialize(_: View, row: ReleaseFacts) -> object:
-        names = ("package", "version", "entry_at", "flags", "listing")
-        return {name: msgspec.to_builtins(getattr(row, name)) for name in names}
-
-    return await table_page(call, ReleaseFacts, serialize, mirror.upstream.name)
+    rows = await table_page(call, ReleaseFacts, lambda _, row: row, mirror.upstream.name)
+    names, found = ("package", "version", "entry_at", "flags", "listing"), list[object]()
+    for package, facts in groupby(cast("list[ReleaseFacts]", rows), lambda row: row.package):
+        await asyncio.sleep(0)
+        records = list(facts)
+        is_exported = any(row.flags or row.listing for row in records)
+        signed = await cache_export.signed_versions(mirror, package) if is_exported else set()
+        found += (
+            {name: msgspec.to_builtins(getattr(row, name)) for name in names}
+            | {"is_in_entry": row.version in signed and not any(e.dropped_at for e in row.flags)}
+            for row in records
+        )
+    return found
 
 
 @routes.post("/mirror/facts", allow=WRITE)

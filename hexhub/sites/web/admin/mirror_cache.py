@@ -137,6 +137,7 @@ async def show(call: Call) -> StreamResponse:
         raise NotFound(f"Package {name[:100]} is not cached.")
     return pipeline.page(
         "mirror_cache.html",
+        is_offline=mirror.offline_fill.is_offline,
         name=name,
         versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
         others=[
@@ -192,7 +193,7 @@ def _version(
 
 @routes.post("/cached-packages/evict", allow=pipeline.WRITE_ACCESS)
 async def evict(call: Call) -> StreamResponse:
-    """Evict the selected packages. They are fetched again on the next request."""
+    """Evict the selected packages. A connected hub fetches them again on request."""
     mirror, names = require_mirror(call), await _selected_names(call)
     work = eviction_job(call.hub, mirror, names)
     return await _start_job(call, "mirror.evict", names, work)

@@ -6,8 +6,10 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.operations import mirror_settings, mirror_transfers
+from hexhub.domain.core import change_notices
+from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.upstream_options import OPTIONS
 from hexhub.health import reports
 from hexhub.http.call import Call
@@ -15,7 +17,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.client.upstream import KEY_COMMAND
-from hexhub.mirror.complete.gaps import Gap
+from hexhub.mirror.complete.gaps import Cause, Gap
 from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
@@ -79,7 +81,9 @@ async def _page(
 async def _first_failures(hub: Hub) -> list[Gap]:
     found: list[Gap] = []
     if hub.mirror is not None:
-        async for gap in hub.mirror.complete.coverage.exceptions(only_failed=True):
+        is_imported = (await hub.mirror.imported.current()).files
+        coverage = (hub.mirror.imported if is_imported else hub.mirror.complete).coverage
+        async for gap in coverage.exceptions(causes=[Cause.FAILED]):
             found.append(gap)
             if len(found) == FAILURES_MAX:
                 break
@@ -110,10 +114,8 @@ def state(hub: Hub) -> dict[str, Any] | None:
             ("paused after failures" if circuit.state == "open" else "retrying"),
             "bad",
         )
-    with hub.store.view() as view:
-        transfer = mirror_transfers.state(view)
     return {
-        "transfer": transfer and transfer.describe(hub.now()),
+        "transfer": hub.mirror.imported.status().summary,
         "sites": [(label, upstream.settings.urls[site]) for site, label in SITES],
         "url": upstream.settings.urls["repo"],
         "words": words,
@@ -160,6 +162,8 @@ async def update_settings(call: Call) -> StreamResponse:
     values = {name: getattr(new, name) for name in changed}
     await call.hub.store.transact(mirror_settings.change, call.origin, values, call.now)
     form_errors.warn_of_digit_groups(*fields.values())
+    if problem := digit_groups.find_quota_problem(fields["quota"]):
+        change_notices.warn(change_notices.NoticeKind.AMBIGUOUS_NUMBER, problem)
     return pages.redirect("/admin/upstream")
 
 

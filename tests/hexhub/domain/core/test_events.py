@@ -267,7 +267,9 @@ NOT_CHANGES = {
     "retention.record_run": "the outcome of a job",
     "publishing_rules.set_trusted_only": "a part of a change",
     "releases.notify_owners": "follows from a change",
-    "mirror_transfers.begin": "the progress of an import into the cache",
+    "complete_mirror.set_retained": "marks of cached files",
+    "mirror_transfers.record_eviction": "marks of cached files",
+    "mirror_transfers.record_manifest": "the progress of an import into the cache",
     "mirror_transfers.record_batch": "the progress of an import into the cache",
     "secret_scans.save_results": "found by the hub",
 }

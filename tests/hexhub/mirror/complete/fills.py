@@ -4,8 +4,10 @@ from dataclasses import replace
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
-from tests.hexhub.mirror.read_ahead.walks import mirror_of
-from tests.hexhub.mirror.release_checks import settle
+from hexhub.formats.repository import registry as wire
+from tests.hexhub.mirror.read_ahead.walks import mirror_of, request
+from tests.hexhub.mirror.release_checks import releases, settle
+from tests.support.source_registry import KEY
 
 RELEASES = {"ash": ["1.0.0", "1.1.0", "2.0.0-rc.1"], "elm": ["1.0.0", "1.1.0"], "oak": ["1.0.0"]}
 FILES = {f"packages/{name}" for name in RELEASES} | {
@@ -57,3 +59,16 @@ def downloads(world):
     """Return the number of requests for each entry and tarball."""
     requests = world.upstream.requests.items()
     return {path[1:]: count for path, count in requests if path.startswith(("/packages", "/tar"))}
+
+
+async def offered(node):
+    """Return the releases on /repo, whose list, entries and tarballs must agree."""
+    node.hub.clock.advance(2)  # the response cache
+    body = (await request(node, "/repo/versions")).body
+    listed = wire.decode_versions(wire.unseal(body, KEY.public_key(), size_max=1 << 20))
+    found = {each.name: sorted(each.versions) for each in listed.packages}
+    for name, versions in found.items():
+        assert sorted(await releases(node.hub.nobody, f"/repo/packages/{name}")) == versions
+        for version in versions:
+            assert (await request(node, f"/repo/tarballs/{name}-{version}.tar")).status == 200
+    return found

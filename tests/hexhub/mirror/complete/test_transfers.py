@@ -8,13 +8,12 @@ from hexhub.cli.framework.node import Failed
 from hexhub.cli.mirroring import bundle, bundle_batches
 from hexhub.domain.operations import mirror_transfers
 from hexhub.formats.crypto import signing_key
-from hexhub.formats.repository import registry as wire, transfer_batch
+from hexhub.formats.repository import transfer_batch
 from hexhub.formats.repository.registry import Severity
-from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, filled, follow
+from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, filled, follow, offered
 from tests.hexhub.mirror.read_ahead import walks
 from tests.hexhub.mirror.read_ahead.walks import mirror_of, output, request
-from tests.hexhub.mirror.release_checks import gate, releases
-from tests.support.source_registry import KEY
+from tests.hexhub.mirror.release_checks import gate
 
 pytestmark = pytest.mark.extended
 
@@ -46,19 +45,6 @@ def batch_paths(file):
         members = [each for each in archive if each.name.startswith("batches/")]
         batches = (transfer_batch.decode(archive.extractfile(each).read()) for each in members)
         return {each.path for batch in batches for each in batch}
-
-
-async def offered(node):
-    """Return the releases on /repo, whose list, entries and tarballs must agree."""
-    node.hub.clock.advance(2)  # the response cache
-    body = (await request(node, "/repo/versions")).body
-    listed = wire.decode_versions(wire.unseal(body, KEY.public_key(), size_max=1 << 20))
-    found = {each.name: sorted(each.versions) for each in listed.packages}
-    for name, versions in found.items():
-        assert sorted(await releases(node.hub.nobody, f"/repo/packages/{name}")) == versions
-        for version in versions:
-            assert (await request(node, f"/repo/tarballs/{name}-{version}.tar")).status == 200
-    return found
 
 
 async def test_an_offline_hub_serves_the_whole_mirror(world, node, offline):

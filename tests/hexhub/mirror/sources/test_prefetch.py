@@ -256,3 +256,18 @@ async def test_prefetch_includes_the_configured_target_of_tailwind(world):
     (world.folder / "config/config.exs").write_text(config)
     _, found = await prefetch(world, "acme/lib", "1" * 40)
     assert "tailwindcss-macos-arm64" in found
+
+
+async def test_a_rebar3_plugin_from_git_is_prefetched(world):
+    origin = world.origin
+    origin.repository("acme/plugin").commit({"x.erl": b"-module(x)."})
+    source = f'{{git, "{origin.url}/acme/plugin.git", {{branch, "main"}}}}'
+    config = f"{{plugins, [{{plugin, {source}}}]}}.".encode()
+    commit = origin.repository("acme/lib").commit({"rebar.config": config})
+    result = await prefetch(world, "acme/lib.git", commit)
+    assert result == (0, {"lib.git": "fetched", "plugin.git": "fetched"})
+    origin.statuses["/"] = 404
+    settings = await world.hub.nobody.get("/sources/-/gitconfig")
+    (world.folder / ".gitconfig").write_bytes(settings.body)
+    await world.git("clone", f"{origin.url}/acme/plugin.git", "clone")
+    assert (world.folder / "clone/x.erl").read_text() == "-module(x)."

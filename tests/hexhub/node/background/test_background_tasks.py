@@ -14,7 +14,7 @@ from tests.hexhub.findings.overview import checked_overview, listed
 from tests.support.node import ROOT
 
 NOT_CONFIGURED_HERE = {
-    *("mirror_coverage", "mirror_fill", "mirror_toolchains"),
+    *("mirror_coverage", "mirror_fill", "mirror_toolchains", "mirror_transfer_gaps"),
     *("advisory_feed", "mirror_names", "mirror_quota", "mirror_survey", "upstream_probe"),
     *("rate_limit_sync", "storage_backfill", "replica_eviction", "replica_sweep", "replica_upload"),
     *("storage_migration", "storage_migration_fetch", "storage_sharing"),

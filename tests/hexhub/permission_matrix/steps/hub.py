@@ -128,6 +128,7 @@ async def change_mirror(probe):
         "advisories": {"advisories": [advisory("EXPORTED-1", "jason")]},
         "transfer": {"id": "a1", "name": "mirror.tar", "created_at": AT, "batches": 1},
         "transfer/batch?id=a1&number=0": transfer_batch.encode([]),
+        "transfer/manifest": {"id": "a1", "exceptions": [tarball], "base_repeats": []},
         "transfer/read": {"paths": [tarball], "lists_at": AT},
     }.items():
         await probe.post(f"{ADMIN}/mirror/{action}", body)

@@ -1,0 +1,154 @@
+"""Measures an offline hub against the lists of the complete mirror that it imports."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from dataclasses import asdict, dataclass, field
+from datetime import datetime, timedelta
+
+from hexhub.domain.operations import mirror_transfers
+from hexhub.domain.operations.mirror_transfers import TransferState
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.offline_fill import OfflineFill
+from hexhub.mirror.cache.rejections import LISTS
+from hexhub.mirror.cache.totals import CacheTotals
+from hexhub.mirror.complete.coverage import Coverage
+from hexhub.mirror.complete.gaps import Cause
+from hexhub.mirror.complete.imported_gaps import ImportedGapFinder
+from hexhub.runtime.task_runner import Task
+
+RUN_EVERY_S = 10.0
+WAIT_S = 2.0
+IMPORT_PAUSE = timedelta(seconds=30)
+RESENT_MAX = 100
+"""An operator carries the command across the gap, perhaps on paper."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TransferStatus:
+    """`files` are listed. `command` closes the `gaps`, and replaces the `missing` transfers."""
+
+    created_at: datetime | None = None
+    summary: str | None = None
+    missing: list[str] = field(default_factory=list)
+    is_comparing: bool = False
+    files: int = 0
+    gaps: int = 0
+    unconfirmed: int = 0
+    excluded: int = 0
+    command: str | None = None
+
+    def as_json(self) -> dict[str, object]:
+        """Serialize the status for the admin API."""
+        return asdict(self)
+
+
+@dataclass(eq=False)
+class ImportedMirror:
+    _index: CacheIndex
+    _cache: FileCache
+    _totals: CacheTotals
+    _offline: OfflineFill
+    _finder: ImportedGapFinder
+    coverage: Coverage
+    batch_at: datetime | None = None
+    """When this node last imported a batch."""
+    _lacks_lists: bool = False
+    _running: set[asyncio.Task[bool]] = field(default_factory=set)
+
+    def task(self) -> Task:
+        """Return the task of every node."""
+        return Task("mirror_transfer_gaps", self._update_when_idle, RUN_EVERY_S, initial_delay_s=0)
+
+    async def _update_when_idle(self) -> None:
+        """A comparison during an import would examine each package again and again."""
+        if self.batch_at is None or abs(self._cache.now() - self.batch_at) > IMPORT_PAUSE:
+            await self.update()
+
+    async def update(self) -> bool:
+        """Compare the packages that changed. Return False unless this is an offline importer."""
+        if not self._offline.is_offline or (state := self._state()) is None:
+            return False
+        finder, newest = self._finder, state.newest
+        # An ordinary export brings newer lists, but names no exceptions.
+        has_exceptions = newest.format > 3 and self._lists_at() == newest.created_at
+        basis = newest.created_at, has_exceptions or bool(state.missing)
+        if basis != (finder.transfer_at, finder.is_strict):
+            finder.transfer_at, finder.is_strict = basis
+            self.coverage.recheck()
+        await self._totals.read()  # first, because the comparison uses its groups
+        await self.coverage.update()
+        self._lacks_lists = not self.coverage.is_known
+        return True
+
+    async def current(self) -> TransferStatus:
+        """Like `status`, after a short wait for the comparison."""
+        self._running.add(task := asyncio.create_task(self.update()))
+        task.add_done_callback(self._running.discard)
+        await asyncio.wait([task], timeout=WAIT_S)  # canceling it would lose its list of changes
+        if task.done():
+            task.result()
+        return self.status(is_behind=not task.done())
+
+    def close(self) -> None:
+        """Stop the comparison."""
+        self.coverage.close()
+        for task in self._running:
+            task.cancel()
+
+    def _state(self) -> TransferState | None:
+        with self._index.store.view() as view:
+            return mirror_transfers.state(view)
+
+    def _lists_at(self) -> datetime | None:
+        rows = list(filter(None, map(self._index.get, LISTS)))
+        validated_at = self._cache.freshness.validated_at
+        return min(map(validated_at, rows)) if len(rows) == len(LISTS) else None
+
+    def status(self, *, is_behind: bool = False) -> TransferStatus:
+        """Return the result of the last comparison."""
+        if (state := self._state()) is None:
+            return TransferStatus()
+        coverage, lists_at, text = (
+            self.coverage,
+            self._lists_at(),
+            state.describe(self._cache.now()),
+        )
+        is_comparing, files, unconfirmed, gaps, excluded = False, 0, 0, 0, 0
+        if not self._offline.is_offline:
+            pass  # it downloads the files that it lacks
+        elif is_comparing := is_behind or not (coverage.is_known or self._lacks_lists):
+            text += "; the cache is being compared with its lists"
+        elif lists_at is None or not coverage.is_known:
+            gaps, text = len(LISTS), f"{text}; its lists are evicted, unreadable or not trusted"
+        else:
+            files, (unconfirmed, gaps, excluded) = (
+                coverage.files,
+                (coverage.missing[e] for e in Cause),
+            )
+            text += f"; complete as of {lists_at:%Y-%m-%d %H:%M} UTC"
+            if count := unconfirmed + gaps + excluded:
+                text += f", except {count:,} file{'s' * (count > 1)}"
+                text += f" ({gaps:,} gap{'s' * (gaps != 1)})"
+        return TransferStatus(
+            created_at=state.newest.created_at,
+            summary=text,
+            missing=state.missing,
+            is_comparing=is_comparing,
+            files=files,
+            gaps=gaps,
+            unconfirmed=unconfirmed,
+            excluded=excluded,
+            command=self._command(state) if gaps or state.missing else None,
+        )
+
+    def _command(self, state: TransferState) -> str:
+        """Return an export that has the changes since the last whole transfer, and the gaps."""
+        names, newest = self.coverage.failed_packages(), state.newest
+        words = ["hexhub", "mirror", "export", f"resend-{newest.id[:8]}.tar"]
+        if state.base is None or (len(names) > RESENT_MAX and not state.missing):
+            return shlex.join([*words, "--format", str(newest.format)])
+        words += ["--since", f"{state.base.name}.index"]
+        return shlex.join(words + ["--resend", ",".join(names)] * (0 < len(names) <= RESENT_MAX))
