@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import io
+import math
 import shutil
 import tarfile
 import tempfile
@@ -18,6 +19,7 @@ from cluster.files import free_bytes
 from hexhub.backup import scratch
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
+from hexhub.cli.common.local_node import warn
 
 READ_ERRORS = (tarfile.TarError, EOFError, OSError, zlib.error, LZMAError)
 OTHER_FORMATS = {b"PK\x03\x04": "a ZIP archive", b"\x28\xb5\x2f\xfd": "compressed with zstd"}
@@ -39,9 +41,11 @@ def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
         # Each backward seek in a compressed file would decompress it again from the start.
         if not isinstance(content, io.BufferedReader):
             advice, parent = "decompress it first, or set TMPDIR", scratch.parent()
-            # The data volume also receives the imported files.
-            if parent and free_bytes(parent) < 2 * Path(path).stat().st_size:
-                raise Failed(f"{parent} has no space to decompress and import {path}: {advice}")
+            free, size = free_bytes(parent) if parent else math.inf, Path(path).stat().st_size
+            if free < size:
+                raise Failed(f"{parent} has no space to decompress {path}: {advice}")
+            if free < 2 * size:  # a bucket, or a hub that has most of the files, needs no more
+                warn(f"{parent} may be too small for both {path} and its files: {advice}")
             plain = stack.enter_context(tempfile.TemporaryFile(dir=parent))
             content.seek(0)
             try:
