@@ -140,6 +140,7 @@ class CompleteMirror:
         mode_text = PAUSED if self._index.hides_unrequested() else OFFLINE
         offline = None if is_online else mode_text
         reason = offline or stopped or self._queue.fill_obstacle
+        is_stalled = is_stalled or offline == OFFLINE  # nothing will arrive
         has_failures = coverage.failed_before(long_ago) > FAILED_SHARE * coverage.files
         remaining = self._mean_size * coverage.pending_tarballs if self._mean_size else None
         shortfall = 0 if stopped else max(0, (remaining or 0) - self._queue.space.left_for_fill)

@@ -22,7 +22,7 @@ from hexhub.mirror.cache.totals import DOCS, TARBALLS, Counts
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.sites.web.admin import jobs, pipeline
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import lockouts, pages
 from hexhub.sites.web.common.formatting import pluralize
 from hexhub.tasks.jobs import Progress, Work
 
@@ -195,6 +195,12 @@ def _version(
 async def evict(call: Call) -> StreamResponse:
     """Evict the selected packages. A connected hub fetches them again on request."""
     mirror, names = require_mirror(call), await _selected_names(call)
+    if "all" in call.body and mirror.offline_fill.is_offline and mirror.upstream.settings.complete:
+        lockouts.confirm_text(
+            call,
+            f"This removes {pluralize(len(names), 'package')} from an offline hub. Only an import, "
+            "a backup or a connection to the upstream can restore them.",
+        )
     work = eviction_job(call.hub, mirror, names)
     return await _start_job(call, "mirror.evict", names, work)
 

@@ -5,6 +5,7 @@ import pytest
 from hexhub.formats.repository import registry as wire
 from tests.hexhub.backup.command_support import SECRET
 from tests.hexhub.backup.local_site import LocalSite
+from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.complete.fills import (
     FILES,
     RELEASES,
@@ -20,6 +21,7 @@ from tests.support.source_registry import KEY
 
 pytestmark = pytest.mark.extended
 
+PASSWORD = "correct horse battery"
 OAK = "/repo/tarballs/oak-1.0.0.tar"
 
 
@@ -103,3 +105,18 @@ async def test_a_pause_of_a_connected_hub_does_not_enlarge_its_backups(node):
 async def test_a_release_s_page_shows_its_files_to_anonymous_callers(world, node):
     page = await request(await disconnect(world), "/packages/elm", Accept="text/html")
     assert (page.status, b"1.1.0" in page.body, b"not cached" in page.body) == (200, True, False)
+
+
+async def test_evicting_everything_needs_a_confirmation_and_is_a_degradation(world, node):
+    node = await disconnect(world)
+    await node.hub.user("root", password=PASSWORD, admin=True)
+    await (browser := Browser(node.hub)).sign_in("root", PASSWORD)
+    form = (await browser.get("/admin/cached-packages")).form("/admin/cached-packages/refresh")
+    fields = {"csrf": form.fields["csrf"], "all": "on"}
+    page = await browser.post("/admin/cached-packages/evict", fields)
+    assert (page.status, "This removes 3 packages" in page.text) == (422, True)
+    assert await listed(node) == RELEASES
+
+    assert (await node("mirror", "evict", "oak")).code == 0
+    await run_tasks(node)
+    assert (await status(node)).is_degraded
