@@ -38,6 +38,8 @@ class Timings:
     """How long an origin may take to begin a relayed response, before the stored one is sent."""
     slow_upstream_min_s: float = 0.5
     """A faster response never counts as slow, whatever UPSTREAM_WAIT is."""
+    upstream_api_hang_s: float = 8.0
+    """The upstream's API counts as unavailable after this wait. mix waits for 15 seconds."""
     mirror_store_delay_s: float = 0.025
     """How long a downloaded file that is served from memory waits for others to share its write."""
     mirror_store_wait_s: float = 3.0

@@ -35,8 +35,6 @@ from hexhub.sites.shared.content import archives, refusals
 routes = Routes(api)
 
 ORIGIN = "X-HexHub-Origin"
-HANG_S = 8.0
-"""The upstream's API counts as unavailable after this wait. mix waits for 15 seconds."""
 
 
 def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
@@ -87,7 +85,8 @@ def _name(call: Call) -> str:
 
 def _outage_wait_s(hub: Hub, mirror: Mirror) -> float | None:
     """Return how long to wait for the upstream's API during a known outage; None without one."""
-    upstream, hung_since = mirror.upstream, asyncio.get_running_loop().time() - HANG_S
+    upstream = mirror.upstream
+    hung_since = asyncio.get_running_loop().time() - hub.timings.upstream_api_hang_s
     fetches = mirror.cache.running.by_path.items()
     is_known = (
         upstream.settings.offline
@@ -103,10 +102,9 @@ async def _respond(call: Call, mirror: Mirror, name: str, path: str) -> StreamRe
     """Relay the upstream's response, or use the cache if the upstream fails or is too slow."""
     mirror.names.require_public(name)
     relay, settings = partial(_relay, call, mirror, name, path), mirror.upstream.settings
+    wait_s = max(call.hub.timings.upstream_api_hang_s, settings.wait_s)
     try:
-        async with asyncio.timeout(
-            _outage_wait_s(call.hub, mirror) or max(HANG_S, settings.wait_s)
-        ):
+        async with asyncio.timeout(_outage_wait_s(call.hub, mirror) or wait_s):
             return await relay()
     except TimeoutError:  # the fetch continues, and the second call joins it
         found = await _from_cache(call, mirror, name, path)

@@ -62,7 +62,7 @@ def test_builds_work_during_the_fill_and_in_an_outage_after_the_cutoff(
             )
 
         # The lists also name the releases that the rules block.
-        for rule in ("license deny AGPL-*", "advisory", "cooldown"):
+        for rule in ("license deny AGPL-*", "advisory *", "cooldown *"):
             nodes[0].command("rules", "remove", rule)
         for node in nodes:
             report = listed_files.check(f"{node.url}/repo", key)

@@ -82,7 +82,7 @@ async def find_licenses(call: Call, known: KnownPackage, version: str) -> tuple[
     mirror, release = call.hub.mirror, known.releases.get(version)
     if mirror is None or release is None:
         return None
-    row = mirror.index.get(resource_path.tarball_path(known.name, version))
+    row = mirror.cached.tarball(known.name, version)
     if release.licenses is None and row is not None:
         with suppress(HubError):
             return await mirror.licenses.read(row)

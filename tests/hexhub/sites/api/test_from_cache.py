@@ -30,7 +30,7 @@ ASH, RELEASE, SEARCH = (
 
 
 @pytest.fixture(params=["503", "403", "web page", "hang", "offline"])
-def fail(request, world, node, monkeypatch):
+def fail(request, world, node):
     """A function that starts an outage."""
 
     async def respond(_):
@@ -44,7 +44,7 @@ def fail(request, world, node, monkeypatch):
         world.upstream.outage = respond
         adjust(node, offline=request.param == "offline")
         if request.param == "hang":
-            monkeypatch.setattr(upstream_api, "HANG_S", 0.05)
+            node.hub.timings.upstream_api_hang_s = 0.05
             adjust(node, wait_s=0.05)
 
     return start
@@ -130,10 +130,10 @@ async def test_a_working_upstream_s_404_and_empty_search_are_relayed(world, node
     assert (await request(node, SEARCH)).value == []
 
 
-async def test_a_package_that_the_hub_lacks_waits_for_a_slow_upstream(world, monkeypatch):
+async def test_a_package_that_the_hub_lacks_waits_for_a_slow_upstream(world):
     node = await world.start("hub")
     await install(node, "ash-1.0.0")
-    monkeypatch.setattr(upstream_api, "HANG_S", 0.01)
+    node.hub.timings.upstream_api_hang_s = 0.01
     adjust(node, wait_s=0.01)
     world.upstream.files |= {f"/api/packages/{name}": b"{}" for name in ("ash", "oak")}
     resumed = asyncio.Event()

@@ -28,7 +28,7 @@ async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path):
         down.stop_responding()
         moved.address = peer.address
         assert await serve(local, None).of_members() == {
-            local.name: Backlog(missing=0, index=7, complete_index=7),
+            local.name: Backlog(missing=0, index=7, complete_index=7, uncopied_files=0),
             peer.name: behind,
             **{one.name: Backlog() for one in (older, down, moved, partitioned)},
         }
