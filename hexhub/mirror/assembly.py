@@ -169,7 +169,7 @@ def build_mirror(
         elixir_docs=ElixirDocs(index, cache, files),
         policies=policies,
         imports=CacheImport(
-            index, cache, files, releases, policies.of, DeferredLists(index, installers, builds)
+            index, cache, files, releases, policies.of, DeferredLists(index, installers)
         ),
         imported=ImportedMirror(index, cache, totals, offline_fill, imported, imported_coverage),
         signature_retries=SignatureRetries(cache, policies.of),

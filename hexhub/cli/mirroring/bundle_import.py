@@ -156,7 +156,7 @@ def _import_section(
         if sent[path]["status"] == "had":
             sent[path] = file_result(path, "fetched")
         elif sent[path]["status"] == "deferred":
-            advice = f"export again, and add --resend {path.partition('/')[0]}/ to any --since"
+            advice = "request it on the connected hub, and export again with --resend installs/ or without --since"
             sent[path] = file_result(path, "deferred", f"{sent[path]['why']}: {advice}")
     results = list(sent.values())
     results += _import_facts(options, query, section.facts)

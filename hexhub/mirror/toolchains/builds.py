@@ -81,10 +81,10 @@ class Builds:
         """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
         return LISTS if _name(file) == LIST else _build_policy(await self._listed_checksum(file))
 
-    async def selectable(self, new: Mapping[str, bytes] | None = None) -> dict[str, set[str]]:
+    async def selectable(self) -> dict[str, set[str]]:
         """Return the builds in use and their successors, with the listed checksum of each.
 
-        `new` replaces cached lists. This sends no request. Raises Unavailable.
+        This sends no request. Raises Unavailable.
         """
         cached = [row async for rows in self._index.batches("builds/") for row in rows]
         found = {}
@@ -93,11 +93,7 @@ class Builds:
             listed = self._index.get(f"{folder}/{LIST}")
             if listed is None or file == LIST or not self._usage.includes(row):
                 continue
-            body = (new or {}).get(listed.path)
-            sums, name = (
-                _parse_checksums(body) if body else await self._read_checksums(listed),
-                _stem(file),
-            )
+            sums, name = await self._read_checksums(listed), _stem(file)
             for each in (name, *_successors(name, sums)):
                 if _SUM.fullmatch(sums.get(each, "")):
                     found[f"{folder}/{each}{file.removeprefix(name)}"] = {sums[each]}
@@ -108,10 +104,6 @@ class Builds:
         (folder, _, name), listed = file.rpartition("/"), self._index.get(list_path(file))
         found = _successors(_stem(name), await self._read_checksums(listed) if listed else ())
         return [f"{folder}/{each}{name.removeprefix(_stem(name))}" for each in sorted(found)]
-
-    def policy_in(self, body: bytes, file: str) -> CachePolicy:
-        """Return a build's cache policy by a list that is not cached. Raises NotFound."""
-        return _build_policy(_checksum_in(_parse_checksums(body), file))
 
     async def is_current(self, path: str, wanted: set[str]) -> bool:
         """Whether a build is cached with its listed checksum."""

@@ -287,6 +287,19 @@ async def test_a_transfer_has_the_successor_of_a_build(world, offline, is_comple
         assert (await request(offline, f"{OTP}/OTP-27.3.{patch}.tar.gz")).body == b"new"
 
 
+async def test_a_new_build_is_served_although_a_successor_is_missing(world, offline):
+    node = await world.start("source", upstream_builds_url=world.upstream.url)
+    list_builds(world, OTP_26_2=b"old")
+    assert (await request(node, f"{OTP}/OTP-26.2.tar.gz")).status == 200
+    await world.transfer(node, offline)
+    await mirror_of(node).eviction.evict_path(f"{OTP[1:]}/OTP-26.2.tar.gz")
+    list_builds(world, OTP_26_2=b"old", OTP_26_2_1=b"patch", OTP_28_0=b"new")
+    await world.advance(hours=3)
+    assert (await request(node, f"{OTP}/OTP-28.0.tar.gz")).status == 200
+    await world.transfer(node, offline)
+    assert (await request(offline, f"{OTP}/OTP-28.0.tar.gz")).body == b"new"
+
+
 @pytest.mark.parametrize("damaged", ["hex.csv", "hex.csv.signed", "1.18.0/hex-3.1.0-otp-27.ez"])
 async def test_a_list_is_replaced_only_with_its_signature_and_builds(world, offline, damaged):
     def publish(signature, *builds):
