@@ -164,7 +164,9 @@ class GapFinder:
         def explain(path: str, version: str) -> Gap:
             if is_withheld:
                 return Gap(path, Cause.EXCLUDED, "the name is withheld", version)
-            if version and self._verdicts.is_denied(name, version):
+            # Offline, the entry of a denied package is no gap either: it may have been evicted.
+            is_unwanted = self._index.is_offline() and self._verdicts.rules.denying_package(name)
+            if self._verdicts.is_denied(name, version) if version else is_unwanted:
                 return Gap(path, Cause.EXCLUDED, "a deny rule blocks the release", version)
             return Gap(path, version=version, awaits_entry=version not in in_entry)
 

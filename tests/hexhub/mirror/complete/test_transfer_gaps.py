@@ -106,6 +106,13 @@ async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offli
     assert (done.code, done.err.rstrip().endswith("--resend elm")) == (10, True)
 
 
+async def test_a_denied_and_evicted_package_is_no_gap(offline, export):
+    await output(offline, "import", await export("full.tar", "--format", "4"))
+    await add_rules(offline, "deny elm")
+    assert (await offline("mirror", "evict", "elm")).code == 0
+    assert "except 3 files (0 gaps)" in (await offline("doctor")).out
+
+
 async def test_evicted_lists_are_a_gap(offline, export):
     await output(offline, "import", full := await export("full.tar", "--format", "4"))
     await output(offline, "evict", "--path", "versions")
