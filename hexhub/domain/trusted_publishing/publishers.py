@@ -422,7 +422,10 @@ def _acts_for(view: View, origin: Origin, repository: str, package: str) -> str:
     """Return the owner of job keys: the organization, or a full owner of a public package."""
     if repository == PUBLIC and not origin.operator:
         return _owner_behind(view, origin.actor, package) or _owner(view, repository, package)
-    return _owner(view, repository, package)
+    owner = _owner(view, repository, package)
+    # An administrator who owns the package is responsible for its publisher, like any other owner.
+    own = _owner_behind(view, origin.actor, package) if owner.startswith("user:") else None
+    return own if repository == PUBLIC and own and own.startswith("user:") else owner
 
 
 def _owner_behind(view: View, actor: Actor, package: str) -> str | None:
