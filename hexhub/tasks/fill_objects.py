@@ -25,6 +25,7 @@ from hexhub.storage.backends import backend_of, fetches_on_demand, layers_of
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.copying.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage.damage import Damaged
+from hexhub.storage.disk.disk_reserve import NEARLY_FULL_MAX
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.peers.storage import PeerStorage
 
@@ -192,9 +193,10 @@ class FillObjects:
             return clock.monotonic() < until and not backfill.is_busy
 
         async def copy(paths: list[str]) -> None:
-            # Half, so that a member with an equal disk still copies the fill's last files.
+            # Half, so that a member with an equal disk still copies the fill's last files. A smaller
+            # disk stops only once it is nearly full, which is the problem that reports this.
             room = await destination.local.reserve.cache_room()
-            if room.free <= room.headroom // 2:
+            if room.free <= min(room.headroom, NEARLY_FULL_MAX) // 2:
                 raise StorageFull("the remaining space is for hosted and requested files")
             files = await self._read(paths)
             left = await _fetch(destination, set(files.values()))

@@ -56,7 +56,8 @@ class Fill:
         self._running = coverage.running
         self._is_stopping = False
         self._failures: Counter[str] = Counter()
-        self._paused: tuple[datetime, str] | None = None
+        self._paused: tuple[datetime, str, str] | None = None
+        """The start, reason and kind of file of the last pause, until such a file is stored."""
 
     async def run(self) -> None:
         """Download until the queue is empty or a limit applies. Raises ClusterError."""
@@ -69,17 +70,16 @@ class Fill:
             await self._publish_stop()
 
     async def _publish_stop(self) -> bool:
-        reason = await self._stop_reason() if self._coverage.is_queued else None
+        """A retry after a pause resolves nothing yet, or the problem would never be emailed."""
+        if not self._coverage.is_queued:
+            self._paused = None
+        paused, lack = self._paused, self._coverage.is_queued and await self._lack_of_space()
+        reason = lack or (paused[1] if paused else None)
         with self._store.view() as view:
             recorded = complete_mirror.stop_reason(view)
         if reason != recorded:
             await self._store.transact(complete_mirror.set_stop_reason, reason)
-        return reason is not None
-
-    async def _stop_reason(self) -> str | None:
-        if self._paused is not None and abs(self._now() - self._paused[0]) < FAILURE_PAUSE:
-            return self._paused[1]
-        return await self._lack_of_space()
+        return bool(lack or (paused and abs(self._now() - paused[0]) < FAILURE_PAUSE))
 
     async def _lack_of_space(self) -> str | None:
         await self._queue.space.measure(0)
@@ -149,6 +149,8 @@ class Fill:
             kind = path.partition("/")[0]
             if (gap := missing.get(path)) is None:
                 del self._failures[kind]
+                if self._paused and self._paused[2] == kind and not self._is_stopping:
+                    self._paused, self._is_stopping = None, True  # the next run reports the end
                 continue
             is_outdated = kind == "packages" and self._index.get(path) is not None
             reason = error or (OUTDATED_ENTRY if is_outdated else NOT_STORED)
@@ -163,6 +165,7 @@ class Fill:
                 self._paused = (
                     now,
                     f"{FAILURES_MAX} files in a row failed ({reason}); check the upstream, the proxy and the storage",
+                    kind,
                 )
                 self._is_stopping = True
         return failed[: complete_mirror.BATCH_MAX]

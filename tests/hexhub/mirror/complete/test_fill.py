@@ -199,6 +199,15 @@ async def test_it_pauses_if_every_tarball_is_refused(world, empty_node):
     found = await status(empty_node)
     assert (found.state, found.is_degraded) == ("filling", True)
     assert "100 files in a row failed (the upstream returned 403)" in found.reason
+
+    async def respond(request):
+        if request.path.startswith("/tarballs/"):
+            during.append((await status(empty_node)).reason)
+        return world.upstream.file_response(request, request.path)
+
+    during, world.upstream.outage = [], respond
+    await follow(world, empty_node, minutes=11)
+    assert set(during) == {found.reason}
     for _ in range(3):  # also after the last file has been tried
         assert (await status(empty_node)).is_stopped
         await follow(world, empty_node, minutes=11)
