@@ -14,6 +14,6 @@ def check_service(state: ServiceState) -> Iterator[Finding]:
     if failing := state.failing():
         fix = "run `hexhub status` on a node, and fix the causes that it lists"
         if DRAINED in state.download_reason + state.publish_reason:
-            fix = "run `hexhub cluster undrain` on a drained voter"
+            fix = "run `hexhub cluster undrain` on a drained member"
         cause = f"{OUTAGE}:{' or '.join(failing)}"
         yield Finding("service", "bad", state.describe(), fix, cause=cause, is_summary=True)

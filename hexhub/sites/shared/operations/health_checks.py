@@ -74,7 +74,8 @@ async def _no_tarballs_reason(hub: Hub) -> str | None:
     if hub.files.collector.ownership.status.detached:
         return "storage detached"
     layers = layers_of(hub.storage)
-    if layers.bucket and not layers.bucket_cache and not await layers.bucket.readable():
+    has_cache = layers.bucket_cache is not None and layers.bucket_cache.cached_bytes > 0
+    if layers.bucket and not has_cache and not await layers.bucket.readable():
         return "the bucket cannot be read"
     return None
 
