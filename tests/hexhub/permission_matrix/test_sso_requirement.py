@@ -14,8 +14,9 @@ from tests.hexhub.permission_matrix.requests import (
 )
 
 DAY = timedelta(days=1)
-CLIENTS = ("key of boss", "operator's admin", "signed-in client", "password")
-UNAFFECTED = ("acme's api+repositories", "job of pub", "job of sec", "token of a job")
+CLIENTS = ("key of boss", "operator's admin", "signed-in client", "password", "job of pub")
+"""A user added the publisher of the public package `pub`, so its job has only that access."""
+UNAFFECTED = ("acme's api+repositories", "job of sec", "token of a job")
 LINKING = {
     *("GET /login/confirm", "POST /login/confirm", "POST /login/confirm/code"),
     *("POST /login/confirm/mail", "GET /login/confirm/link", "POST /login/confirm/link"),
