@@ -13,7 +13,7 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.quota import HEADROOM_SHARE, READ_AHEAD_SHARE, Quota
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Storage
-from hexhub.storage.backends import cache_room
+from hexhub.storage.backends import cache_room, fetches_on_demand
 from hexhub.storage.disk.disk_reserve import UNLIMITED, CacheRoom
 
 MEASUREMENT_S = 1.0
@@ -44,7 +44,8 @@ class Space:
     def left_for_fill(self) -> float:
         """The bytes that the fill may still store; infinite without a limit."""
         in_quota = self.quota.limit * HEADROOM_SHARE - self.quota.used if self.quota.limit else None
-        on_volume = self._room.free - self._room.headroom
+        has_copy = not fetches_on_demand(self._storage)
+        on_volume = self._room.free - self._room.headroom if has_copy else math.inf
         return max(0, on_volume if in_quota is None else min(on_volume, in_quota))
 
     def record_download(self, size: int, *, counts_for_quota: bool) -> None:

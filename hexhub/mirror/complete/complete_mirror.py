@@ -90,6 +90,7 @@ class CompleteMirror:
             coverage.reset()
             return
         totals = await self._totals.read()  # first, because the comparison uses its groups
+        self._queue.space.quota.used = totals.quota_bytes
         await coverage.update()
         await self._queue.space.measure()
         if coverage.is_known:

@@ -22,7 +22,7 @@ from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.transfers.file_result import FileResult
 
 HEAD = "HEAD"
-"""Stands for the current branches and tags, instead of a locked commit."""
+"""Selects the current branches and tags, instead of a locked commit."""
 EXTERNAL = "external"
 """The status of a download that the build would still request from another host."""
 CACHED = ("had", "fetched")

@@ -2,12 +2,14 @@
 
 import asyncio
 import hashlib
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.web import Response
 
 from hexhub.domain.core import cluster_version
 from hexhub.errors import MemberTooOld
+from hexhub.mirror.background import space
 from hexhub.schema import FillFailure
 from hexhub.storage.backends import cache_room
 from hexhub.storage.disk import disk_reserve
@@ -294,12 +296,23 @@ async def test_it_warns_before_the_space_runs_out(world):
     await install(node, "oak-1.0.0")
     size = mirror_of(node).cached.tarball("oak", "1.0.0").size
     await configure(node, complete=True, quota=4 * size)
-    await mirror_of(node).eviction.measure()
     await mirror_of(node).complete.update_coverage()
     found = await status(node)
     assert (found.is_degraded, found.needs_action) == (True, False)
     assert found.lacking_bytes == int(5 * size - 2.6 * size)
     assert "enlarge the volume or the quota by about 25 kB" in found.summary
+
+
+async def test_a_replica_that_fetches_on_demand_needs_no_room_for_the_fill(world, monkeypatch):
+    node = await world.start("hub")
+    await install(node, "oak-1.0.0")
+    await configure(node, complete=True)
+    monkeypatch.setattr(space, "cache_room", AsyncMock(return_value=disk_reserve.CacheRoom(1, 0)))
+    node.hub.clock.advance(space.MEASUREMENT_S)
+    await mirror_of(node).complete.update_coverage()
+    assert (await status(node)).lacking_bytes
+    monkeypatch.setattr(space, "fetches_on_demand", lambda storage: True)
+    assert not (await status(node)).is_degraded
 
 
 async def test_a_slow_first_byte_neither_marks_the_upstream_nor_stops_the_fill(world, empty_node):
