@@ -48,7 +48,7 @@ async def status(call: Call) -> StreamResponse:
 @routes.get("/health/live", allow=ANYONE)
 async def live(call: Call) -> StreamResponse:
     """Liveness check: the process is responding."""
-    return _json(*await health_checks.live(call))
+    return _json(*await health_checks.live())
 
 
 @routes.get("/health/read", allow=ANYONE)
@@ -58,13 +58,13 @@ async def read(call: Call) -> StreamResponse:
     With `max_stale`, the node's data must be at most that many seconds old. On a read replica,
     the default is HEXHUB_REPLICA_MAX_STALE.
     """
-    return _json(*await health_checks.read(call))
+    return _json(*await health_checks.read(call.hub, call.query.get("max_stale")))
 
 
 @routes.get("/health/ready", allow=ANYONE)
 async def ready(call: Call) -> StreamResponse:
     """Readiness check: this node accepts writes."""
-    return _json(*await health_checks.ready(call))
+    return _json(*await health_checks.ready(call.hub))
 
 
 @routes.get("/health", allow=ANYONE)

@@ -7,7 +7,7 @@ A notice belongs to one run of a transaction, so a retried, refused or previewed
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -165,3 +165,18 @@ def preview_lockouts(tx: Transaction) -> list[ChangeNotice]:
     entries = (each.args[0] for each in calls if each.func is _deliver)
     notices = (each for each in entries if not isinstance(each, AuditRecord))
     return resolve(tx, (each for each in notices if each.kind in LOCKOUTS))
+
+
+def limit(
+    notices: Sequence[ChangeNotice], size: int = 64 * 1024, measure: Callable[[str], int] = len
+) -> list[ChangeNotice]:
+    """Return the notices that fit, and count the others. A truncated command could do harm."""
+    for at, notice in enumerate(notices):
+        size -= measure(notice.message)
+        if size < 0:
+            text = f"Further notices that are not shown: {len(notices) - at}."
+            step = "A hub administrator can list the remaining access with: hexhub doctor"
+            is_access = notice.kind in (NoticeKind.REMAINING_GRANT, NoticeKind.REMAINING_OWNERSHIP)
+            rest = ChangeNotice(NoticeKind.OMITTED, text, step if is_access else "", notice.level)
+            return [*notices[:at], rest]
+    return list(notices)

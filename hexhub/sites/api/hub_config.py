@@ -24,7 +24,7 @@ from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared.accounts import admin_networks, request_notices
-from hexhub.sites.shared.configuration.hub_config import apply, export_config, warn_of_exclusions
+from hexhub.sites.shared.configuration.hub_config import apply, export_config
 
 routes = Routes(api)
 SIZE_MAX = 2_000_000
@@ -35,7 +35,7 @@ async def show(call: Call) -> StreamResponse:
     """Export the configuration. The ETag does not depend on the response format."""
     admin_networks.require_allowed(call)
     permissions.require_hub_config(call.actor)
-    await warn_of_exclusions(call)
+    await request_notices.warn_of_exclusions(call)
     file = await export_config(call.hub)
     response = await asyncio.to_thread(
         lambda: responses.plain(call, config_items.to_builtins(file))

@@ -15,7 +15,7 @@ from hexhub.http.routes import Access, Routes
 from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 
 routes = Routes(api)
@@ -64,7 +64,7 @@ async def index(call: Call) -> StreamResponse:
         call.hub, [name], repository or PUBLIC, package, requirement
     )
     if not found:
-        await typed_packages.suggest_in_header(call, call.viewer, repository or PUBLIC, package)
+        await request_notices.suggest_in_header(call, call.viewer, repository or PUBLIC, package)
     return responses.resource(call, found)
 
 

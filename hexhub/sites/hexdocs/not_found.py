@@ -15,7 +15,7 @@ from hexhub.errors import NotFound, Unreachable
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.sites.hexdocs import access_tokens
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
@@ -138,7 +138,9 @@ async def _find(
     with call.hub.store.view() as view:
         is_hosted = packages.get(view, viewer, place.repository, place.name) is not None
     if is_hosted:
-        hosted = await visibility.hosted_releases(call.hub, viewer, place.repository, place.name)
+        hosted = await visible_releases.hosted_releases(
+            call.hub, viewer, place.repository, place.name
+        )
         return _Package([each.version for each in hosted.with_docs.all], is_mirrored=False)
     releases = await upstream_docs.documented_releases(call, place, only_cached=only_cached)
     if releases is None:

@@ -17,7 +17,7 @@ from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.content import docs_markdown, upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
@@ -132,7 +132,7 @@ def _with_trailing_slash(call: Call, path: str) -> str:
 
 async def _release(call: Call, viewer: Viewer, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested release and all releases with documentation."""
-    hosted = await visibility.hosted_releases(call.hub, viewer, place.repository, place.name)
+    hosted = await visible_releases.hosted_releases(call.hub, viewer, place.repository, place.name)
     releases = hosted.with_docs
     release = releases.find(place.version)
     if release is None:

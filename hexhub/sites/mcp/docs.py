@@ -13,7 +13,7 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.search.scope import Scope
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import docs_markdown, scoped_search, upstream_docs
 from hexhub.sites.shared.urls import package_links, package_paths
@@ -86,7 +86,9 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
 
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:
     """Find the requested release, locally or upstream. Raises NotFound."""
-    found = (await visibility.hosted_releases(call.hub, call.viewer, repository, name)).with_docs
+    found = (
+        await visible_releases.hosted_releases(call.hub, call.viewer, repository, name)
+    ).with_docs
     wanted = found.find(version)
     if wanted is not None:
         return wanted

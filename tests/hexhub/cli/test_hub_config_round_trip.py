@@ -17,7 +17,7 @@ from hexhub.domain.hub_config.config_items import KINDS
 from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTED
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.sites.shared.configuration.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 from hexhub.storage.ownership import ledger
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.config_files import CHAT, KEY, write_config

@@ -14,10 +14,10 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.configuration.hub_config import (
     apply as apply_files,
     export_config,
-    warn_of_exclusions,
 )
 
 routes = Routes(operator_pipeline)
@@ -29,7 +29,7 @@ EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
 @Spec(job="export", returns="object")
 async def export(call: Call) -> object:
     """Export the hub's configuration, which can contain full webhook URLs."""
-    await warn_of_exclusions(call)
+    await request_notices.warn_of_exclusions(call)
     file = await export_config(call.hub)
     if EARLIER_CLI.match(call.user_agent) and (reduced := _for_earlier_cli(file)) != file:
         omitted = "warning: this export omits allowed names or a removed issuer: upgrade the CLI"

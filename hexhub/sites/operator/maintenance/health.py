@@ -15,9 +15,9 @@ routes = Routes(operator_pipeline)
 
 CHECKS: dict[str, Callable[[Call], Awaitable[health_checks.Result]]] = {
     "all": lambda call: health_checks.components(call.hub),
-    "live": health_checks.live,
-    "read": health_checks.read,
-    "ready": health_checks.ready,
+    "live": lambda call: health_checks.live(),
+    "read": lambda call: health_checks.read(call.hub, call.query.get("max_stale")),
+    "ready": lambda call: health_checks.ready(call.hub),
 }
 
 

@@ -34,7 +34,7 @@ from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.framework.paging import items_needed, list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
 from hexhub.sites.operator.framework.specs import JSON, Query, Scope, Spec
-from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.configuration import upstreams
 from hexhub.storage.disk.disk_reserve import caching_on_request
 
@@ -103,7 +103,7 @@ async def list_cached(
     """Every cached file, or those of one package. `unrequested` adds those that were read ahead."""
     mirror, package = _select_package(call, package)
     if package:
-        await typed_packages.suggest_in_header(
+        await request_notices.suggest_in_header(
             call, viewers.UNRESTRICTED, mirror.upstream.name, package
         )
     rows: list[CachedFile] = []

@@ -14,7 +14,7 @@ from hexhub.sites.operator.framework.command_jobs import request_key
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.releases.publishing import approve_release, change_rules
 from hexhub.tasks.secret_scans import rescan_job
 
@@ -54,7 +54,7 @@ async def change(call: Call) -> object:
 async def show_of_package(call: Call) -> object:
     """Return a package's own publishing requirements."""
     package = call.path["repository"], call.path["name"]
-    await typed_packages.suggest_in_header(call, viewers.UNRESTRICTED, *package)
+    await request_notices.suggest_in_header(call, viewers.UNRESTRICTED, *package)
     with call.hub.store.view() as view:
         rules = publishing_rules.get_rules(view, *package)
     return publishing_rules.serialize_with_votes(rules)

@@ -11,7 +11,7 @@ from hexhub.schema import Publisher
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.releases import trusted_publishing as shared
 
 routes = Routes(operator_pipeline)
@@ -73,7 +73,7 @@ async def list_publishers(call: Call) -> object:
     with call.hub.store.view() as view:
         rows = publishers.of_package(view, *package)
     if not rows:
-        await typed_packages.suggest_in_header(call, viewers.UNRESTRICTED, *package)
+        await request_notices.suggest_in_header(call, viewers.UNRESTRICTED, *package)
     return list_page(call, rows, _shown)
 
 

@@ -1,23 +1,25 @@
-"""Selects the change notices that a request's caller may read, and formats them."""
+"""Adds to a response the warnings and notes that its caller may read."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core import change_notices
-from hexhub.domain.core.change_notices import ChangeNotice, Collector, Lookup, NoticeKind
-from hexhub.domain.hub_config import manual_changes
+from hexhub.domain.core.change_notices import ChangeNotice, Collector, Lookup
+from hexhub.domain.hub_config import manual_changes, table_exports
 from hexhub.http import responses
 from hexhub.http.call import Call
+from hexhub.sites.shared.catalog import typed_packages
 
 if TYPE_CHECKING:
     from cluster import View
 
-BODY_SIZE_MAX = 64 * 1024
 HEADER_SIZE_MAX = 1500
 """By default, nginx refuses a response with more than 4 KB of headers."""
 
@@ -54,24 +56,9 @@ def _may_read(view: View, call: Call, notice: ChangeNotice) -> bool:
     return bool(scope) and permissions.has_role(view, call.actor, scope, "admin")
 
 
-def limit(
-    notices: Sequence[ChangeNotice], size: int, measure: Callable[[str], int] = len
-) -> list[ChangeNotice]:
-    """Return the notices that fit, and count the others. A truncated command could do harm."""
-    for at, notice in enumerate(notices):
-        size -= measure(notice.message)
-        if size < 0:
-            text = f"Further notices that are not shown: {len(notices) - at}."
-            step = "A hub administrator can list the remaining access with: hexhub doctor"
-            is_access = notice.kind in (NoticeKind.REMAINING_GRANT, NoticeKind.REMAINING_OWNERSHIP)
-            rest = ChangeNotice(NoticeKind.OMITTED, text, step if is_access else "", notice.level)
-            return [*notices[:at], rest]
-    return list(notices)
-
-
 def add_to_body(body: dict[str, object], notices: Sequence[ChangeNotice]) -> None:
     """Append to the lists `warnings` and `notes` of a JSON object."""
-    for notice in limit(notices, BODY_SIZE_MAX):
+    for notice in change_notices.limit(notices):
         listed = body.setdefault(f"{notice.level}s", [])
         assert isinstance(listed, list)
         listed.append(notice.message)
@@ -87,6 +74,23 @@ def add_to_header(call: Call, notices: Sequence[ChangeNotice], *, labeled: bool 
         for each in notices
     ]
     # `hexhub publish` recognizes a staged upload by the start of the header.
-    for notice in limit(safe, HEADER_SIZE_MAX):
+    for notice in change_notices.limit(safe, HEADER_SIZE_MAX):
         label = f"{notice.level}: " if labeled else ""
         responses.append_message(call, label + notice.message.removesuffix("."))
+
+
+async def suggest_in_header(call: Call, viewer: Viewer, repository: str, name: str) -> None:
+    """Name the likely targets of an unknown package, for a response that has no room for them."""
+    match = await typed_packages.check(call.hub, viewer, repository, name, "", Intent.EXACT)
+    if match.suggestions:
+        responses.prepend_message(call, f"warning: {match.warnings[0]}")
+
+
+async def warn_of_exclusions(call: Call) -> None:
+    """Name the security-relevant data that an export omits. In a header, so the body is a file."""
+    labels = await table_scans.read_in_thread(call.hub.store, table_exports.list_used_exclusions)
+    responses.prepend_message(
+        call,
+        f"note: the export omits this hub's {', '.join(labels)}. "
+        "To copy them to another hub, restore a backup",
+    )

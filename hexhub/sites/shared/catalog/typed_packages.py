@@ -18,12 +18,10 @@ from hexhub.domain.catalog.typed_packages import (
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, Match, suggest_versions
 from hexhub.formats.packages.version import sort_key
 from hexhub.formats.repository.resource_path import NAME_MAX
-from hexhub.http import responses
-from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.mirror.mirror import Mirror
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 
 
 async def resolve_all(
@@ -58,7 +56,7 @@ async def _names_of(mirror: Mirror, only: Collection[str] | None) -> UpstreamNam
 async def versions_of(hub: Hub, viewer: Viewer, target: Target) -> list[str]:
     """Return the known versions of a resolved package, newest first."""
     if not target.is_mirrored or (mirror := hub.upstreams.mirror(target.repository)) is None:
-        hosted = await visibility.hosted_releases(hub, viewer, target.repository, target.name)
+        hosted = await visible_releases.hosted_releases(hub, viewer, target.repository, target.name)
         return [each.version for each in hosted.all]
     known = await mirror.releases.cached_package(target.name)
     versions = {*known.releases, *mirror.cached.tarballs(target.name)}
@@ -86,10 +84,3 @@ async def check(
             f"No known release matches {typed} {version[:NAME_MAX]}", likely[:SUGGESTIONS_MAX]
         )
     return match
-
-
-async def suggest_in_header(call: Call, viewer: Viewer, repository: str, name: str) -> None:
-    """Name the likely targets of an unknown package, for a response that has no room for them."""
-    match = await check(call.hub, viewer, repository, name, "", Intent.EXACT)
-    if match.suggestions:
-        responses.prepend_message(call, f"warning: {match.warnings[0]}")

@@ -1,6 +1,6 @@
 """Looks up a hosted or mirrored package for a caller. `visible_lists` has the searches.
 
-Public sites read packages only through these two modules and `domain/catalog/packages.py`.
+Public sites read packages only through these two modules, `visible_releases` and `domain/catalog/packages.py`.
 """
 
 from __future__ import annotations
@@ -32,13 +32,6 @@ if TYPE_CHECKING:
 def releases_of(hub: Hub, view: View, package: Package) -> ReleaseList:
     """Return the releases of a package that a lookup has returned. Raises NotLoaded."""
     return hub.releases.get_in_slice(view, package.repository, package.name)
-
-
-async def hosted_releases(hub: Hub, viewer: Viewer, repository: str, name: str) -> ReleaseList:
-    """Return a hosted package's releases. The list is empty if it is missing or hidden."""
-    with hub.store.view() as view:
-        is_visible = viewers.may_see(view, viewer, repository, name)
-    return await hub.releases.get(repository, name) if is_visible else ReleaseList([])
 
 
 async def registry_resource(hub: Hub, viewer: Viewer, repository: str, path: str) -> SignedResource:

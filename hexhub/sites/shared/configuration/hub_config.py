@@ -21,7 +21,6 @@ from hexhub.domain.hub_config import (
     config_items,
     earlier_applies,
     hub_config,
-    table_exports,
     unmanaged_items,
 )
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
@@ -31,14 +30,11 @@ from hexhub.domain.operations.batches import Started
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
-from hexhub.http import responses
-from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
-from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.configuration import apply_warnings, name_changes
-from hexhub.sites.shared.configuration.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 from hexhub.tasks import sso_group_roles
 
 Precondition = Callable[[Transaction], object]
@@ -93,7 +89,7 @@ async def _report(hub: Hub, entries: list[ChangeNotice | Lookup]) -> None:
         return
     log = structlog.get_logger()
     notices = await table_scans.read_in_thread(hub.store, change_notices.resolve, entries)
-    for notice in request_notices.limit(notices, request_notices.BODY_SIZE_MAX):
+    for notice in change_notices.limit(notices):
         if notice.level == "warning":
             log.warning("hub configuration warning", reason=notice.message)
         else:
@@ -133,16 +129,6 @@ def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
 async def export_config(hub: Hub) -> HubFile:
     """Export the current configuration, off the event loop because it can be large."""
     return await table_scans.read_in_thread(hub.store, hub_config.export_config)
-
-
-async def warn_of_exclusions(call: Call) -> None:
-    """Name the security-relevant data that an export omits. In a header, so the body is a file."""
-    labels = await table_scans.read_in_thread(call.hub.store, table_exports.list_used_exclusions)
-    responses.prepend_message(
-        call,
-        f"note: the export omits this hub's {', '.join(labels)}. "
-        "To copy them to another hub, restore a backup",
-    )
 
 
 @dataclass(frozen=True, slots=True)

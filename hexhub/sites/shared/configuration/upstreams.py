@@ -18,7 +18,7 @@ from hexhub.mirror.operations import repository_check
 from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.mirror.signatures import verification
 from hexhub.schema import NamedUpstream
-from hexhub.sites.shared.configuration.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 
 NOT_TESTED = Outcome("skipped", "not tested")
 

@@ -8,7 +8,6 @@ from hexhub.backup.ownership import DESTINATION, is_suspended
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest
 from hexhub.health.service_state import Readiness
-from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared.membership import cluster_members, storage_sharing
 from hexhub.sites.shared.operations import takeovers
@@ -23,21 +22,20 @@ Result = tuple[dict[str, object], int]
 """The response body and status."""
 
 
-async def live(call: Call) -> Result:
+async def live() -> Result:
     """Liveness check: the process is responding."""
     return {"status": "ok"}, 200
 
 
-async def read(call: Call) -> Result:
+async def read(hub: Hub, max_stale: str | None = None) -> Result:
     """Read health check: return 200 if this node serves reads, or else 503.
 
     With `max_stale`, the node's data must be at most that many seconds old.
     """
-    max_stale = call.query.get("max_stale")
     if max_stale is not None and not re.fullmatch(r"[0-9]{1,9}", max_stale):
         raise BadRequest("max_stale must be a whole number of seconds")
-    reason = await _no_reads_reason(call.hub, None if max_stale is None else int(max_stale))
-    with call.hub.store.view() as view:
+    reason = await _no_reads_reason(hub, None if max_stale is None else int(max_stale))
+    with hub.store.view() as view:
         applied = view.applied
     return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
 
@@ -80,9 +78,9 @@ async def _no_tarballs_reason(hub: Hub) -> str | None:
     return None
 
 
-async def ready(call: Call) -> Result:
+async def ready(hub: Hub) -> Result:
     """Readiness check: this node accepts writes."""
-    missing = await _not_ready_reason(call.hub)
+    missing = await _not_ready_reason(hub)
     return ({"status": missing or "ok"}, 503 if missing else 200)
 
 

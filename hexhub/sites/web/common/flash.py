@@ -12,6 +12,7 @@ from urllib.parse import quote, unquote
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.http.call import Call
 from hexhub.sites.shared.accounts import request_notices
@@ -95,9 +96,7 @@ def attach_notices(call: Call, response: StreamResponse, notices: Sequence[Chang
     cookie = response.cookies.get(COOKIE)
     encoded = cookie.value.partition(":")[0] if cookie else ""
     room = ENCODED_SIZE_MAX - OMISSION_SIZE - len(encoded)
-    shown = request_notices.limit(
-        notices, room, lambda text: len(quote(f"\n{NOTE}{text}", safe=""))
-    )
+    shown = change_notices.limit(notices, room, lambda text: len(quote(f"\n{NOTE}{text}", safe="")))
     attach(call, response, "\n".join((unquote(encoded), *map(_line, shown))))
 
 

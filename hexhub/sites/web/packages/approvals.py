@@ -14,7 +14,7 @@ from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release, StagedRelease
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import form_errors, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (
@@ -81,7 +81,9 @@ def _find(call: Call) -> StagedRelease:
 
 async def _page(call: Call, *, error_message: str = "", status: int = 200) -> Response:
     row, hub = _find(call), call.hub
-    published = await visibility.hosted_releases(hub, call.viewer, row.repository, row.package)
+    published = await visible_releases.hosted_releases(
+        hub, call.viewer, row.repository, row.package
+    )
     before = _before(published.all, row)
     with hub.store.view() as view:
         problem = reviewers.approval_problem(view, call.actor, row)

@@ -13,7 +13,7 @@ from hexhub.errors import Malformed, NotFound
 from hexhub.formats.packages import version
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release, Requirement
-from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog import visible_releases
 
 
 class BlockedDependency(NamedTuple):
@@ -50,7 +50,7 @@ async def _versions(call: Call, repository: str, name: str) -> tuple[Sequence[st
         blocked = await hub.registry.filtered.blocked(repository, name)
         if not blocked:
             return [], {}
-        releases = await visibility.hosted_releases(hub, call.viewer, repository, name)
+        releases = await visible_releases.hosted_releases(hub, call.viewer, repository, name)
         return [each.version for each in releases.all], blocked
     if repository == PUBLIC and hub.mirror is not None:
         with suppress(NotFound):  # a hosted or reserved name, which upstream rules do not affect

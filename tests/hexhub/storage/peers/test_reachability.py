@@ -1,7 +1,6 @@
 """A starting voter is ready only when the connected voters can send it objects."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -82,11 +81,11 @@ async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path):
 
 
 async def test_both_health_checks_fail_until_the_voter_is_reached(hub, nodes):
-    call = SimpleNamespace(hub=replace(hub.hub, storage=nodes[0].storage), query={})
+    voter = replace(hub.hub, storage=nodes[0].storage)
 
     async def statuses():
         nodes[0].clock.advance(reachability.RETRY_S)
-        return [(await check(call))[1] for check in (health_checks.read, health_checks.ready)]
+        return [(await check(voter))[1] for check in (health_checks.read, health_checks.ready)]
 
     address = nodes[0].address
     nodes[0].stop_responding()

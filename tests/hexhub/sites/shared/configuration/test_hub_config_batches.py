@@ -36,7 +36,7 @@ from hexhub.schema import (
     User,
 )
 from hexhub.sites.shared.configuration import hub_config as applying
-from hexhub.sites.shared.configuration.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 from hexhub.tasks.operations import Operations
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
