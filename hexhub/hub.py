@@ -36,7 +36,6 @@ from hexhub.formats.network.ip_addresses import Network
 from hexhub.health.member_health import MemberHealth
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
-from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
@@ -52,6 +51,7 @@ from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.runtime.passwords import Passwords
+from hexhub.runtime.retry_after import RetryAfter
 from hexhub.runtime.task_runner import TaskRunner
 from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer

@@ -22,8 +22,8 @@ from typing import Any
 from hexhub.config import DEFAULT, Config, load, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.health.service_state import ServiceState
-from hexhub.local import control_socket
-from hexhub.local.nodes import RunningNode, Watch, list_crashed, nodes, watch
+from hexhub.runtime.local import control_socket
+from hexhub.runtime.local.nodes import RunningNode, Watch, list_crashed, nodes, watch
 
 ROOT = Path(__file__).resolve().parent.parent
 HOME = ROOT / "data"

@@ -33,8 +33,8 @@ from bench.support import nodes, phase_monitor, tables
 from bench.support.nodes import BenchNode
 from bench.support.phase_monitor import Phase, wait_until_idle
 from hexhub.clock import SYSTEM_CLOCK
-from hexhub.local import control_socket
 from hexhub.mirror.registry.list_poller import SHARED_FOR
+from hexhub.runtime.local import control_socket
 from tests.support import generated_upstream, listed_files
 from tests.support.generated_upstream import GeneratedUpstream
 

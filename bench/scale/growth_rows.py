@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 
 from bench.support.nodes import BenchNode
 from hexhub.domain.core.audit import PER_PAGE
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from hexhub.tasks import download_totals
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import EMPTY_ORG, LARGE_ORG, OLD_PACKAGE, POPULAR_PACKAGE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hexhub.limits.retry_after import AUTO_RETRY_MAX_S
+from hexhub.runtime.retry_after import AUTO_RETRY_MAX_S
 
 READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
 """Statuses that rebar3_hex prints as success on a write."""

@@ -36,7 +36,7 @@ from hexhub.http.routes import Access, Handler, Route, Router
 from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.origin import OWN_REQUEST_HEADER
-from hexhub.telemetry import tracing
+from hexhub.runtime.telemetry import tracing
 
 Log: TypeAlias = structlog.typing.FilteringBoundLogger
 

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from json.encoder import encode_basestring_ascii as quote
 from typing import TYPE_CHECKING, TypeAlias
 
-from hexhub.telemetry import tracing
-from hexhub.telemetry.line_buffer import LineBuffer
+from hexhub.runtime.telemetry import tracing
+from hexhub.runtime.telemetry.line_buffer import LineBuffer
 
 if TYPE_CHECKING:
     import structlog

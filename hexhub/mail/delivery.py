@@ -10,7 +10,7 @@ import aiosmtplib
 
 from hexhub.domain.core.mail_queue import Failure
 from hexhub.formats.configuration.mail_server import MailServer
-from hexhub.outbound import trust_store
+from hexhub.runtime.outbound import trust_store
 
 TIMEOUT_S = 30.0
 QUIT_S = 5.0

@@ -31,7 +31,7 @@ from hexhub.mirror.signatures.trust import (
     Trust,
 )
 from hexhub.mirror.upstream_trust import UpstreamTrust
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.schema import PUBLIC, NamedUpstream
 

@@ -58,7 +58,6 @@ from hexhub.hub import (
 )
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
-from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.sources import Sources
@@ -84,6 +83,8 @@ from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.runtime.passwords import Passwords
+from hexhub.runtime.retry_after import RetryAfter
+from hexhub.runtime.telemetry import tracing
 from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
@@ -117,7 +118,6 @@ from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
-from hexhub.telemetry import tracing
 
 FORMED_EVERY_S = 0.2
 UNPACKING_THREADS = 2

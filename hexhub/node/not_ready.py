@@ -13,7 +13,7 @@ from hexhub.clock import utc_now
 from hexhub.derived.node_state import FORMING
 from hexhub.health import service_state
 from hexhub.http import client_workarounds, responses, routes
-from hexhub.limits.retry_after import RetryAfter
+from hexhub.runtime.retry_after import RetryAfter
 from hexhub.sites.shared.membership import cluster_members
 
 if TYPE_CHECKING:

@@ -1,7 +1,7 @@
 """Peer discovery, resolution of `name@host` targets, and the cluster port.
 
 Discovery uses `CLUSTER_NODES`, DNS, mDNS and, on one machine, registration files
-(`local/nodes.py`).
+(`runtime/local/nodes.py`).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from cluster import ClusterError, addresses_on_disk, members_on_disk
 from cluster.discovery import Discovery, Fixed, Peer, Several, is_loopback, split
 from hexhub.config import DEFAULT, Config
 from hexhub.errors import Invalid
-from hexhub.local import nodes
+from hexhub.runtime.local import nodes
 
 if TYPE_CHECKING:
     from cluster.discovery.mdns import Mdns

@@ -22,8 +22,8 @@ from hexhub.node.wiring import branding
 from hexhub.node.wiring.components import provider_settings
 from hexhub.node.wiring.local_settings import LocalSettings, with_inherited
 from hexhub.node.wiring.mirrors import upstream_settings
+from hexhub.runtime.telemetry import logs
 from hexhub.storage.backends import layers_of, replica_cache_of
-from hexhub.telemetry import logs
 
 ConfigLoader = Callable[[], Config]
 

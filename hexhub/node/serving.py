@@ -31,9 +31,6 @@ from hexhub.http.response_cache.address_rules import CurrentAddressFilter
 from hexhub.http.server import HttpServer
 from hexhub.http.tls import Certificates
 from hexhub.hub import Hub
-from hexhub.local import control_socket, nodes
-from hexhub.local.file_limit import raise_file_limit
-from hexhub.local.mounts import network_file_system
 from hexhub.metrics.page import Metrics
 from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
 from hexhub.node.background import background_tasks
@@ -43,10 +40,13 @@ from hexhub.node.not_ready import NotReadyHandler
 from hexhub.node.peer_discovery import advertised_address, with_free_cluster_port
 from hexhub.node.reloading import SettingsReloader
 from hexhub.node.startup_message import print_banner
+from hexhub.runtime.local import control_socket, nodes
+from hexhub.runtime.local.file_limit import raise_file_limit
+from hexhub.runtime.local.mounts import network_file_system
 from hexhub.runtime.task_runner import Task, TaskRunner
+from hexhub.runtime.telemetry import logs
 from hexhub.sites import operator as operator_site
 from hexhub.sites.shared.membership import cluster_members
-from hexhub.telemetry import logs
 
 DRAIN_S = 30.0
 """Upper bound for a whole shutdown. Supervisors are configured to wait slightly longer."""
@@ -92,7 +92,7 @@ async def serve(
     async with AsyncExitStack() as stack:
         stack.callback(sock.close)
         if config.otel_endpoint is not None:
-            from hexhub.telemetry import otel  # only here: the extra may not be installed
+            from hexhub.runtime.telemetry import otel  # only here: the extra may not be installed
 
             share = config.otel_share / 100
             stack.callback(otel.start(config.otel_endpoint, node=config.node_name, share=share))

@@ -9,7 +9,7 @@ from hexhub import __version__
 from hexhub.config import Config
 from hexhub.domain.accounts import organization_keys, users
 from hexhub.hub import Hub
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 from hexhub.schema import Key
 
 

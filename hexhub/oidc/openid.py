@@ -21,7 +21,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 
 from hexhub.errors import Malformed, Unavailable
-from hexhub.outbound.http_client import Client, NotAllowed, TooLarge
+from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge
 
 ALGORITHMS = (
     *("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),

@@ -24,7 +24,7 @@ from cachetools import LRUCache
 from yarl import URL
 
 from hexhub.errors import NotFound
-from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
+from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
 from hexhub.runtime.single_flight import SingleFlight
 
 SIZE_MAX = 2_000_000

@@ -16,7 +16,7 @@ from hexhub.domain.catalog import advisories, advisory_statements
 from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats.advisories import osv
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from hexhub.runtime.task_runner import Task, describe
 
 if TYPE_CHECKING:

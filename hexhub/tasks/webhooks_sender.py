@@ -28,7 +28,13 @@ from hexhub.domain.webhooks.deliveries import Outcome
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed
 from hexhub.formats.network import webhooks_signature
-from hexhub.outbound.http_client import Client, NotAllowed, NotPublic, is_public, retry_after_s
+from hexhub.runtime.outbound.http_client import (
+    Client,
+    NotAllowed,
+    NotPublic,
+    is_public,
+    retry_after_s,
+)
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import Delivery, Hook
 from hexhub.tasks import webhooks_payloads

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from hexhub.telemetry import logs
+from hexhub.runtime.telemetry import logs
 from tests.aged_hub import scenarios
 from tests.aged_hub.ledger import Ledger, required_routes
 from tests.support import aged_hub as aged

@@ -14,7 +14,7 @@ from urllib.parse import parse_qsl, urlsplit
 from aiohttp import ClientSession, ClientTimeout, UnixConnector
 
 from hexhub import schema as s
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.aged_hub.nodes import PATIENCE_S, Node, eventually
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli import commands

@@ -13,7 +13,7 @@ import hexhub
 from hexhub import config
 from hexhub.node.background import background_tasks
 from hexhub.node.wiring import components
-from hexhub.outbound import trust_store
+from hexhub.runtime.outbound import trust_store
 from hexhub.schema import Delivery
 from hexhub.storage.s3 import client as s3_client
 from tests.hexhub import hubs

@@ -14,7 +14,7 @@ from hexhub.backup.archive import read, write
 from hexhub.backup.restoring import restore
 from hexhub.cli.common import transfers
 from hexhub.errors import Unavailable
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 from tests.cluster.damage import PAGE, overwrite, snapshot_file, state_file, zero_pages
 from tests.hexhub.backup.archives import backup
 from tests.hexhub.cli.commands import operated

@@ -12,7 +12,7 @@ from contextlib import suppress
 from cluster.configuration import name_of
 from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from hexhub.backup.schedules.base import Schedule
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path
 from tests.operator_model.membership_steps import add_member, delete_departed, succeed
 from tests.operator_model.site import PATIENCE_S, USER

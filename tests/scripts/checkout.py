@@ -58,7 +58,7 @@ from pathlib import Path
 root = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(root))
 from hexhub.config import load
-from hexhub.local.nodes import RunningNode, announce
+from hexhub.runtime.local.nodes import RunningNode, announce
 
 if sys.argv[3:5] == ["cluster", "leave"]:
     with (Path(sys.argv[2]) / "asked").open("a") as file:

@@ -11,7 +11,7 @@ import pytest
 
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages import tarball
-from hexhub.local.nodes import nodes
+from hexhub.runtime.local.nodes import nodes
 from scripts import demo
 from scripts.sample_packages import EXAMPLES, pack
 from scripts.temporary_hub import StepFailed

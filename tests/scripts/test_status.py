@@ -12,7 +12,7 @@ from aiohttp import web
 
 from hexhub.config import load
 from hexhub.http.tls import Certificates
-from hexhub.local.nodes import RunningNode
+from hexhub.runtime.local.nodes import RunningNode
 from scripts import nodes
 from tests.hexhub.http import certificates
 

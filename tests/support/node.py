@@ -14,7 +14,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.ports import free_ports
 from tests.support import nursery
 from tests.support.polling import until

@@ -16,7 +16,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.cli.framework.targets import URL
 from hexhub.formats.network import mcp as protocol
-from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
+from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge, read
 
 RESPONSE_SIZE_MAX = 4 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0

@@ -1,6 +1,6 @@
 """The HTTP setup of all commands: TLS, proxies and rate limits.
 
-Asynchronous commands use the server's client (`hexhub.outbound.http_client`). The synchronous admin connection
+Asynchronous commands use the server's client (`hexhub.runtime.outbound.http_client`). The synchronous admin connection
 (`remote/connection.py`) applies the same functions. Both request uncompressed bodies, add no
 credentials of their own, and never send the caller's to another origin.
 """
@@ -20,13 +20,13 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.urls import is_loopback
 from hexhub.formats.network import retry_after
-from hexhub.outbound import trust_store
-from hexhub.outbound.proxies import proxy_for
+from hexhub.runtime.outbound import trust_store
+from hexhub.runtime.outbound.proxies import proxy_for
 
 if TYPE_CHECKING:
     from ssl import SSLContext
 
-    from hexhub.outbound.http_client import Client
+    from hexhub.runtime.outbound.http_client import Client
 
 RATE_LIMIT_RETRIES = 2
 RATE_LIMIT_WAIT_MAX_S = 60
@@ -75,7 +75,9 @@ def create_client(
     proxy: Callable[[str], str | None] = select_proxy,
 ) -> Client:
     """Return a client. Raises Failed for an invalid CA file, before any request."""
-    from hexhub.outbound.http_client import Client  # deferred, because importing aiohttp is slow
+    from hexhub.runtime.outbound.http_client import (
+        Client,  # deferred, because importing aiohttp is slow
+    )
 
     if ca_file is not None:
         tls_context(ca_file)
@@ -89,7 +91,7 @@ async def fetch(
     """Return the status, headers and body, after waiting for a short rate limit."""
     import asyncio
 
-    from hexhub.outbound.http_client import read
+    from hexhub.runtime.outbound.http_client import read
 
     retries = RATE_LIMIT_RETRIES
     while True:

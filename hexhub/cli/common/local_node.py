@@ -31,7 +31,7 @@ from hexhub.config import (
 from hexhub.config.data_directories import in_checkout
 from hexhub.config.launch import Launch, Variable, launch_of_process
 from hexhub.errors import CannotStart
-from hexhub.local import nodes
+from hexhub.runtime.local import nodes
 
 BUCKET = ("s3_bucket", "s3_bucket_path", "aws_s3_host")
 PLACEMENT = ("node_name", "secret_key_base", "storage_type", "storage_path", *BUCKET)

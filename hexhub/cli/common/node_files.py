@@ -13,8 +13,8 @@ from pathlib import Path
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.local_node import LocalNode
 from hexhub.config import service_paths
-from hexhub.local import private_files
-from hexhub.local.ownership import restore_ownership
+from hexhub.runtime.local import private_files
+from hexhub.runtime.local.ownership import restore_ownership
 
 READ_SETTINGS = ("tls_cert", "tls_key", "logo", "upstream_ca_file", "upstream_public_key_file")
 """Settings that name a file that the node reads."""

@@ -18,7 +18,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed
 from hexhub.config import service_paths
 from hexhub.formats.text.control_characters import for_terminal
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 
 TIMEOUT_S = 30.0
 CHUNK_SIZE = 1 << 20

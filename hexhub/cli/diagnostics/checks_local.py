@@ -19,8 +19,8 @@ from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
 from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
-from hexhub.local.file_limit import raise_file_limit
-from hexhub.local.mounts import network_file_system
+from hexhub.runtime.local.file_limit import raise_file_limit
+from hexhub.runtime.local.mounts import network_file_system
 from hexhub.storage.s3.client import check_extra
 
 DISK_WARN = 5 << 30
@@ -64,7 +64,7 @@ def check_extras(config: Config) -> None:
     """Raise CannotStart if the settings need an extra that is not installed."""
     check_extra(config.storage_type, config.backup_dir)
     if config.otel_endpoint is not None:
-        importlib.import_module("hexhub.telemetry.otel")
+        importlib.import_module("hexhub.runtime.telemetry.otel")
 
 
 def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
@@ -159,7 +159,7 @@ def check_root_secret(config: Config) -> Iterator[Finding]:
 def check_key_files(config: Config) -> Iterator[Finding]:
     """Check that the configured key files are valid and that the signing key is private."""
     from hexhub.formats.crypto import signing_key
-    from hexhub.outbound import trust_store
+    from hexhub.runtime.outbound import trust_store
 
     if (authorities := config.upstream_ca_file) is not None:
         try:

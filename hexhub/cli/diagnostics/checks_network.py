@@ -20,7 +20,7 @@ from hexhub.errors import HubError, Unavailable
 from hexhub.findings.cluster import REACH, describe_clock
 from hexhub.findings.finding import Finding
 from hexhub.formats.configuration import mail_server
-from hexhub.outbound.proxies import proxy_for
+from hexhub.runtime.outbound.proxies import proxy_for
 
 DIAL_S = 3.0
 BUCKET_S = 25.0

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hexhub.config import Config
 from hexhub.findings.finding import Finding
 from hexhub.findings.trust_store import report_root
-from hexhub.outbound import compromised_roots
+from hexhub.runtime.outbound import compromised_roots
 
 
 def check_files(config: Config) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ from http.client import HTTPException
 from typing import Any
 
 from hexhub.cli.common.local_node import LocalNode
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 
 QUERY_S = 5.0
 

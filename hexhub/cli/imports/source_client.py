@@ -48,7 +48,7 @@ from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 
 TRIES = 4
 WAIT_S = 1.0

@@ -14,7 +14,7 @@ from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.cli.maintenance.cluster import cluster
-from hexhub.local.ownership import restore_ownership
+from hexhub.runtime.local.ownership import restore_ownership
 
 MISSING_SHOWN_MAX = 20
 

@@ -24,7 +24,7 @@ from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_path
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.strictness import BACKUP_KEEP
 from hexhub.formats.text import byte_counts
-from hexhub.local.mounts import mount_point
+from hexhub.runtime.local.mounts import mount_point
 from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
 from hexhub.storage.disk.local import find_missing
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from hexhub.cli.common.failures import Failed
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 
 class Login(msgspec.Struct, frozen=True):

@@ -19,7 +19,7 @@ from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.cli.framework.targets import URL
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.text.control_characters import for_terminal, json_for_terminal
-from hexhub.outbound.http_client import NotAllowed, TooLarge
+from hexhub.runtime.outbound.http_client import NotAllowed, TooLarge
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0

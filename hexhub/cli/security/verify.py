@@ -21,7 +21,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto import attestation, signing_key
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import envelope, registry
-from hexhub.outbound.http_client import NotAllowed, TooLarge
+from hexhub.runtime.outbound.http_client import NotAllowed, TooLarge
 from hexhub.schema import PUBLIC
 
 FILE_MAX = 64 * 1024 * 1024

@@ -21,7 +21,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, sh
 from hexhub.cli.framework.targets import SETTINGS, STANDALONE
 from hexhub.cli.server import pending_restart
 from hexhub.config import DEFAULT, Setting, check_data_dir, check_listening, describe, reference
-from hexhub.outbound import trust_store
+from hexhub.runtime.outbound import trust_store
 
 STATE_TIMEOUT_S = 4.0
 

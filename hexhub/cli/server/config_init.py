@@ -15,7 +15,7 @@ from hexhub.cli.server.config import config
 from hexhub.config import SETTINGS_FILE, example, find_home, service_paths
 from hexhub.config.loading import settings_files_of
 from hexhub.errors import CannotStart
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 
 @config.command(

@@ -12,7 +12,7 @@ from hexhub.cli.common.failures import Failed
 from hexhub.config import Config, declared, service_paths, sources
 from hexhub.config.launch import Launch
 from hexhub.config.loading import settings_files_of
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 SETTING = "secret_key_base"
 

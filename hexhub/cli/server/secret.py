@@ -15,7 +15,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
 from hexhub.cli.framework.targets import LOCAL_NODE
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 
 @click.group("secret", cls=CommandGroup)

@@ -67,7 +67,7 @@ def serve(
 
     from hexhub.node import serving
     from hexhub.node.event_loop import EventLoop
-    from hexhub.telemetry import logs
+    from hexhub.runtime.telemetry import logs
 
     gc.freeze()  # modules live until the process exits
     config = _read_config(options)

@@ -33,7 +33,7 @@ from hexhub.cli.server.root_secret_file import RootSecretFile, find_root_secret
 from hexhub.cli.server.secret import describe_unreadable
 from hexhub.cli.server.service_install import START_TIMEOUT_S, require_root, run_program, service
 from hexhub.config import service_paths, systemd
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 PENDING, PREVIOUS, NEW = "pending-secret", "previous-secret", "new-secret"
 SECRET = re.compile(r"[A-Za-z0-9+/=_-]{32,}")

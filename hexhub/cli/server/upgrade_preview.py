@@ -24,12 +24,12 @@ from hexhub.config import Config
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration.rule_names import cite
-from hexhub.local.ownership import restore_ownership
 from hexhub.mirror.operations import blocked_preview
 from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
 from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.node.wiring.components import bucket_of
 from hexhub.node.wiring.mirrors import key_loader, upstream_settings
+from hexhub.runtime.local.ownership import restore_ownership
 from hexhub.schema import schema
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import LocalStorage

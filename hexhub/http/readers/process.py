@@ -41,8 +41,8 @@ from hexhub.http.response_cache.address_rules import AddressFilter
 from hexhub.http.response_cache.cache import ResponseCache
 from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.metrics.request_stats import RequestStats, Sums
-from hexhub.telemetry.line_buffer import WAIT_S, LineBuffer, StandardError
-from hexhub.telemetry.log_file import LogFile
+from hexhub.runtime.telemetry.line_buffer import WAIT_S, LineBuffer, StandardError
+from hexhub.runtime.telemetry.log_file import LogFile
 
 REPORT_INTERVAL_S = 1.0
 NOTHING = 0
@@ -158,7 +158,9 @@ class Reader:
         if level in ("warning", "error"):
             self.cache_lookup.log = None
         elif self.begin.log_format == "pretty":
-            from hexhub.telemetry import logs  # imported lazily: it would dominate memory use
+            from hexhub.runtime.telemetry import (
+                logs,  # imported lazily: it would dominate memory use
+            )
 
             self.cache_lookup.log = RequestLog(logs.configure("pretty", level, self._open_log()))
         else:

@@ -35,9 +35,9 @@ from hexhub.mirror.cache.local_records import ReceivedHeaders
 from hexhub.mirror.cache.peer_channel import Channel
 from hexhub.mirror.client.progress import Progress
 from hexhub.runtime.single_flight import SingleFlight
+from hexhub.runtime.telemetry import tracing
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
 from hexhub.storage.peers.stream_pool import StreamPool
-from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams

@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
-from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 from hexhub.mirror.client.retries import Retryable
+from hexhub.runtime.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 
 State: TypeAlias = Literal["closed", "open", "half-open"]
 

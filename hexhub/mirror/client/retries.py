@@ -13,7 +13,7 @@ from aiohttp import ClientConnectorError, ClientResponse, ClientSSLError, Connec
 
 from hexhub.clock import Clock
 from hexhub.mirror.client.settings import UpstreamSettings
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from hexhub.runtime.task_runner import describe
 
 T = TypeVar("T")

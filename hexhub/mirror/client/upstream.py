@@ -46,10 +46,10 @@ from hexhub.mirror.client.retries import Retryable
 from hexhub.mirror.client.settings import Site, UpstreamSettings
 from hexhub.mirror.client.site_circuit import SiteCircuit
 from hexhub.mirror.client.time_limits import TimeLimits
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
+from hexhub.runtime.telemetry import tracing
 from hexhub.schema import PUBLIC
 from hexhub.storage.spool import Spool
-from hexhub.telemetry import tracing
 
 T = TypeVar("T")
 

@@ -20,7 +20,7 @@ from hexhub.formats.network import outbound_url
 from hexhub.mirror.client import retries
 from hexhub.mirror.client.circuit import Circuit
 from hexhub.mirror.client.retries import Retryable
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from hexhub.runtime.task_runner import describe
 
 if TYPE_CHECKING:

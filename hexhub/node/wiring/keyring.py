@@ -18,7 +18,7 @@ from hexhub.domain.core import encryption, settings
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats.crypto import sealed, signing_key
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 
 def root_secret(config: Config) -> bytes:

@@ -11,8 +11,8 @@ from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
 from hexhub.domain.core import objects
-from hexhub.local.mounts import mount_point
 from hexhub.node.wiring.storage_attachment import StorageAttachment, describe_location
+from hexhub.runtime.local.mounts import mount_point
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership.rule import Rule

@@ -16,7 +16,7 @@ from aiohttp import ClientError
 
 from hexhub.oidc.openid import Claims, Discovery, IssuerUnavailable
 from hexhub.oidc.sso.values import InvalidGrant, ProviderSettings, RequestRejected, SignInError
-from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
+from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge, read
 
 RESPONSE_SIZE_MAX = 256 * 1024
 

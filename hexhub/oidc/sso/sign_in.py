@@ -38,7 +38,7 @@ from hexhub.oidc.sso.values import (
     SignInError,
     SignInResult,
 )
-from hexhub.outbound.http_client import Client
+from hexhub.runtime.outbound.http_client import Client
 
 SUBJECT_LENGTH_MAX = 255
 """OpenID Connect Core §2."""

@@ -17,6 +17,7 @@ from hexhub.clock import Clock
 from hexhub.errors import Malformed, NotFound, StorageFull, StorageReadOnly, Unavailable
 from hexhub.runtime.shielding import shield
 from hexhub.runtime.single_flight import SingleFlight
+from hexhub.runtime.telemetry import tracing
 from hexhub.storage import Blob
 from hexhub.storage.disk.disk_errors import is_disk_error, is_unreadable
 from hexhub.storage.disk.group_commit import OBJECT_MAX
@@ -26,7 +27,6 @@ from hexhub.storage.peers import protocol
 from hexhub.storage.peers.local_copies import LocalCopies
 from hexhub.storage.peers.protocol import Get, GetMany, error_text, with_timeout
 from hexhub.storage.peers.stream_pool import StreamPool
-from hexhub.telemetry import tracing
 
 WRITE_BATCH_BYTES = 2 << 20
 UNREADABLE_MAX = 16 << 20

@@ -17,6 +17,7 @@ from cluster import ClusterError, NoQuorum
 from cluster.transport.streams import FrameReader, FrameWriter
 from hexhub.errors import NotFound, StorageFull
 from hexhub.runtime.task_runner import for_each
+from hexhub.runtime.telemetry import tracing
 from hexhub.storage import Spooled
 from hexhub.storage.caches.replica_cache import bulk_reads
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
@@ -26,7 +27,6 @@ from hexhub.storage.peers.inventory import Inventory
 from hexhub.storage.peers.local_copies import LocalCopies
 from hexhub.storage.peers.protocol import FULL, HAVE, KEPT, SEND, Put, error_text, with_timeout
 from hexhub.storage.peers.stream_pool import IDLE_MAX, StreamPool
-from hexhub.telemetry import tracing
 
 
 class Writer:

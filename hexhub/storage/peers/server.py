@@ -11,12 +11,12 @@ import structlog
 from cluster.transport.handshake import Hello
 from cluster.transport.streams import FrameReader, FrameWriter
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull
+from hexhub.runtime.telemetry import tracing
 from hexhub.storage.disk.disk_reserve import Purpose
 from hexhub.storage.disk.local import Damaged
 from hexhub.storage.peers import protocol
 from hexhub.storage.peers.local_copies import LocalCopies
 from hexhub.storage.peers.protocol import Get, GetMany, Put, error_text, with_timeout
-from hexhub.telemetry import tracing
 
 
 class Server:

@@ -13,7 +13,7 @@ from typing import Any
 
 from hexhub.errors import CannotStart
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.outbound import trust_store
+from hexhub.runtime.outbound import trust_store
 from hexhub.storage.s3 import retries
 
 READ_S = 20.0

@@ -16,7 +16,7 @@ from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.operations import backups
 from hexhub.node import app
 from hexhub.node.background import health_probes
-from hexhub.outbound.http_client import Client
+from hexhub.runtime.outbound.http_client import Client
 from hexhub.tasks import sso_rechecks
 from tests.support.members import PATIENT, MemberNode
 

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from hexhub.clock import utc_now
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.end_to_end.cluster.breakable import FORBIDDEN, FULL_DISK, BreakableNode, Link, event_loop
 from tests.end_to_end.support import balancers
 from tests.end_to_end.support.minio import BUCKET, Minio

@@ -16,7 +16,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.end_to_end.support.balancers import in_front_of
 from tests.end_to_end.support.minio import Minio
 from tests.end_to_end.support.traffic import MixDeveloper, package, sha256

@@ -17,7 +17,7 @@ import pytest
 from hexhub.cli.framework.node import Options
 from hexhub.cli.server import service_rotation
 from hexhub.config import service_paths, systemd
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 from tests.deploy import manual
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package

@@ -20,8 +20,8 @@ from hexhub import cli
 from hexhub.cli.framework.commands import find_command
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.server import HttpServer
-from hexhub.local import control_socket
 from hexhub.metrics.page import Metrics
+from hexhub.runtime.local import control_socket
 from hexhub.sites import operator
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub, quiet_log

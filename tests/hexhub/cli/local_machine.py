@@ -7,7 +7,7 @@ import json
 import pytest
 
 from hexhub.config import data_directories, service_paths
-from hexhub.local import nodes
+from hexhub.runtime.local import nodes
 from tests.hexhub.cli.commands import run
 
 

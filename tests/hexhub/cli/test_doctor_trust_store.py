@@ -7,7 +7,7 @@ from weakref import WeakSet
 import pytest
 
 from hexhub.cli.framework.node import Options
-from hexhub.outbound import compromised_roots, trust_store
+from hexhub.runtime.outbound import compromised_roots, trust_store
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.doctor_settings import settings
 from tests.hexhub.cli.route_checks import check_trust_store

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from hexhub import __version__, cli
-from hexhub.local.nodes import RunningNode
+from hexhub.runtime.local.nodes import RunningNode
 from tests.hexhub.cli.commands import Node, Output, operated, run
 from tests.hexhub.packages import package
 
@@ -198,7 +198,7 @@ async def test_relative_paths_resolve_against_the_working_directory(
 async def test_health_uses_the_port_of_the_running_node(node: Node) -> None:
     """`serve --port` in one terminal, `health` in another."""
     there = RunningNode("hex_hub1", 1, "127.0.0.1", 9, "http://localhost:9", str(node.data_dir))
-    with patch("hexhub.local.nodes.nodes", return_value=[there]):
+    with patch("hexhub.runtime.local.nodes.nodes", return_value=[there]):
         assert "127.0.0.1, port 9:" in (await node("health")).err
         assert "127.0.0.1, port 10:" in (await node("health", PORT="10")).err
 

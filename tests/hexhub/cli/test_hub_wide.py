@@ -3,7 +3,7 @@
 import pytest
 
 from hexhub.cli import hexhub
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.hexhub.cli.declared import HUB_WIDE, uses_operator_routes
 from tests.hexhub.cli.local_machine import machine as machine
 

@@ -134,7 +134,7 @@ def test_check_warns_about_a_key_file_that_cannot_be_loaded(machine, names):
 
 def test_check_refuses_tracing_without_its_extra(machine, monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry", None)
-    monkeypatch.delitem(sys.modules, "hexhub.telemetry.otel", raising=False)
+    monkeypatch.delitem(sys.modules, "hexhub.runtime.telemetry.otel", raising=False)
     assert machine.run("config", "check").code == 0
     output = machine.run("config", "check", HEXHUB_OTEL_ENDPOINT="http://127.0.0.1:9")
     assert (output.code, "hexhub[otel]" in output.err) == (1, True)

@@ -13,8 +13,8 @@ from hexhub.http import auth, dispatch
 from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.http.response_cache.request_matcher import BYPASS_HEADERS, CAPTURED_HEADERS
+from hexhub.runtime.telemetry import tracing
 from hexhub.sites import repo_mirror
-from hexhub.telemetry import tracing
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import mirroring

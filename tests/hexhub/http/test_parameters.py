@@ -3,7 +3,7 @@
 import asyncio
 from functools import partial
 
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 

@@ -12,7 +12,7 @@ import uvloop
 from aiohttp import ClientPayloadError
 
 from hexhub.node.event_loop import EventLoop
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from tests.hexhub.http import certificates
 
 BODY = random.Random(1).randbytes(3_000_000)

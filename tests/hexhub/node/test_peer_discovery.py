@@ -14,9 +14,9 @@ from cluster.discovery import Peer
 from cluster.discovery.mdns import Mdns
 from hexhub.config import Config, load
 from hexhub.errors import CannotStart, Invalid
-from hexhub.local import nodes
 from hexhub.node import peer_discovery
 from hexhub.node.peer_discovery import SERVICE, PeerDiscovery, with_free_cluster_port
+from hexhub.runtime.local import nodes
 from tests.ports import free_ports
 
 

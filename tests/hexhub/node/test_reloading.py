@@ -15,10 +15,10 @@ from hexhub.config import declared, load
 from hexhub.errors import CannotStart
 from hexhub.hub import Hub
 from hexhub.node.reloading import SettingsReloader, apply
+from hexhub.runtime.telemetry import logs
 from hexhub.sites import web
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.s3.storage import S3Storage
-from hexhub.telemetry import logs
 from tests.hexhub import hubs
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package

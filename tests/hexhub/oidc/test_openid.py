@@ -12,7 +12,7 @@ from joserfc.util import urlsafe_b64encode
 
 from hexhub.clock import utc_now
 from hexhub.oidc.openid import BadToken, Issuer, IssuerUnavailable, unverified_issuer
-from hexhub.outbound.http_client import Client
+from hexhub.runtime.outbound.http_client import Client
 from tests.support.issuer import issuing
 
 HUB = "https://hub.example.org"

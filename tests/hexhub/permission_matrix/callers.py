@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 
 from aiohttp import ClientSession
 
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from tests.hexhub.grants import DEVICE, MIX
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import docs, package

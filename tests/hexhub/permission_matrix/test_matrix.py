@@ -11,8 +11,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientSession, DummyCookieJar
 
-from hexhub.local import control_socket
 from hexhub.node import app
+from hexhub.runtime.local import control_socket
 from tests.hexhub.permission_matrix import admin_routes, routes
 from tests.hexhub.permission_matrix.callers import Caller, Site, World
 from tests.hexhub.permission_matrix.requests import (

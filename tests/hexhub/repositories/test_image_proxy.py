@@ -11,9 +11,9 @@ import pytest
 from aiohttp import web
 
 from hexhub.errors import NotFound
-from hexhub.outbound.http_client import is_public
 from hexhub.repositories import image_proxy
 from hexhub.repositories.image_proxy import ImageProxy
+from hexhub.runtime.outbound.http_client import is_public
 
 PNG = b"\x89PNG\r\n\x1a\n" + bytes(100)
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><text>passing</text></svg>'

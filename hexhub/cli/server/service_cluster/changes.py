@@ -20,7 +20,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.server.service_cluster.plan import Plan, shared_secret_file
 from hexhub.config import declared, service_paths, systemd
 from hexhub.formats.text.control_characters import for_terminal
-from hexhub.local import private_files
+from hexhub.runtime.local import private_files
 
 POLL_S = 0.5
 

@@ -18,7 +18,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.derived.node_state import EVIDENCE
 from hexhub.domain.core import encryption, settings
-from hexhub.local.ownership import restore_ownership
+from hexhub.runtime.local.ownership import restore_ownership
 from hexhub.schema import empty_node, schema
 
 

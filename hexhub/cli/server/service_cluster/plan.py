@@ -17,7 +17,7 @@ from hexhub.cli.server.service_cluster.existing_data import ExistingData
 from hexhub.cli.server.service_cluster.refusal import MANUAL_SETUP, refusal
 from hexhub.config import DEFAULT, Config, service_paths, sources, values
 from hexhub.config.launch import Launch
-from hexhub.local.nodes import RunningNode
+from hexhub.runtime.local.nodes import RunningNode
 
 WILDCARDS = ("0.0.0.0", "::")
 

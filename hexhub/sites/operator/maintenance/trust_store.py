@@ -6,7 +6,7 @@ import asyncio
 
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.outbound import compromised_roots
+from hexhub.runtime.outbound import compromised_roots
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
 

@@ -16,7 +16,7 @@ from hexhub.domain.auth import oauth_clients
 from hexhub.errors import BadRequest
 from hexhub.formats.text.control_characters import has_controls
 from hexhub.http.call import Call
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from hexhub.schema import OauthClient
 
 SIZE_MAX = 16 * 1024

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from hexhub.local.backup_volume import RECORD, BackupVolume
+from hexhub.runtime.local.backup_volume import RECORD, BackupVolume
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.route_checks import check_backups
 from tests.hexhub.storage.maintenance import publish

@@ -7,7 +7,6 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hexhub.errors import Unreachable
-from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 from hexhub.mirror.client.circuit import (
     FAILURES_MAX,
     HOLD_MAX,
@@ -15,6 +14,7 @@ from hexhub.mirror.client.circuit import (
     OPEN_MIN,
     Circuit,
 )
+from hexhub.runtime.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 
 
 class Clock:

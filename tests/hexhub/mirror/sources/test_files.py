@@ -7,7 +7,7 @@ import pytest
 from hexhub.domain.core import cluster_version, objects
 from hexhub.formats.network import outbound_url
 from hexhub.mirror.sources import files, prefetch
-from hexhub.outbound import http_client
+from hexhub.runtime.outbound import http_client
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.sources.world import with_source
 

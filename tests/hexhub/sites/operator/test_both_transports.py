@@ -5,7 +5,7 @@ import re
 import aiohttp
 import pytest
 
-from hexhub.local import control_socket
+from hexhub.runtime.local import control_socket
 from hexhub.schema import AuditRecord
 from hexhub.sites import operator
 from hexhub.sites.operator.framework.pipeline import LOCAL

@@ -7,12 +7,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-from hexhub.telemetry.log_file import LogFile
+from hexhub.runtime.telemetry.log_file import LogFile
 
 WRITERS = """
 import os, sys
 from pathlib import Path
-from hexhub.telemetry.log_file import LogFile
+from hexhub.runtime.telemetry.log_file import LogFile
 file = LogFile(Path(sys.argv[1]), 20_000)
 for number in range(300):
     file.write(f"{sys.argv[2]} {number:03}" + "." * 92 + "\\n")
@@ -64,7 +64,7 @@ def test_standard_output_follows_log_rotation(tmp_path: Path) -> None:
     """As `cluster.sh start --detach` starts a node: its streams are the very file."""
     path = tmp_path / "hexhub.log"
     script = (
-        "import sys; from pathlib import Path; from hexhub.telemetry import logs\n"
+        "import sys; from pathlib import Path; from hexhub.runtime.telemetry import logs\n"
         "log = logs.configure('auto', 'info', logs.open_file(Path(sys.argv[1]), 300))\n"
         "for number in range(20): log.info('request', number=number)\n"
         "print('printed', flush=True); raise SystemExit('the end')"

@@ -34,8 +34,8 @@ from cachetools import LRUCache
 from yarl import URL
 
 from hexhub.formats.network import retry_after
-from hexhub.outbound import trust_store
-from hexhub.outbound.proxies import proxy_for
+from hexhub.runtime.outbound import trust_store
+from hexhub.runtime.outbound.proxies import proxy_for
 
 CONNECT_S = 3.0
 REDIRECTS = frozenset({301, 302, 303, 307, 308})

@@ -14,9 +14,9 @@ from structlog.tracebacks import ExceptionDictTransformer
 from structlog.typing import EventDict
 
 from hexhub.errors import CannotStart
-from hexhub.telemetry import tracing
-from hexhub.telemetry.line_buffer import WAIT_S, LineBuffer, StandardError
-from hexhub.telemetry.log_file import LogFile
+from hexhub.runtime.telemetry import tracing
+from hexhub.runtime.telemetry.line_buffer import WAIT_S, LineBuffer, StandardError
+from hexhub.runtime.telemetry.log_file import LogFile
 
 LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40}
 

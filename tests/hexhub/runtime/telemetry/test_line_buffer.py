@@ -9,13 +9,13 @@ import sys
 
 import pytest
 
-from hexhub.telemetry.line_buffer import LINES_MAX, PIECE, LineBuffer, StandardError
+from hexhub.runtime.telemetry.line_buffer import LINES_MAX, PIECE, LineBuffer, StandardError
 
 REQUESTS = """
 import asyncio, sys
 from cluster.consensus.raft import crash
 from hexhub.http.request_log import RequestLog
-from hexhub.telemetry import logs
+from hexhub.runtime.telemetry import logs
 
 log = logs.configure("json", "info")
 requests = RequestLog(log)
@@ -35,7 +35,7 @@ asyncio.run(main())
 """
 WRITER = """
 import sys
-from hexhub.telemetry.line_buffer import LineBuffer, StandardError
+from hexhub.runtime.telemetry.line_buffer import LineBuffer, StandardError
 lines = LineBuffer(StandardError(), lambda flush: None)
 print("ready", flush=True)
 for number in range(3000):

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from hexhub.config import find_checkout
-from hexhub.local.nodes import RunningNode, announce, list_crashed, nodes, watch
+from hexhub.runtime.local.nodes import RunningNode, announce, list_crashed, nodes, watch
 from tests.support.processes import Started
 
 NODE = RunningNode(
@@ -21,7 +21,7 @@ NODE = RunningNode(
 PROCESS = """
 import os, sys
 from pathlib import Path
-from hexhub.local.nodes import RunningNode, announce
+from hexhub.runtime.local.nodes import RunningNode, announce
 node = RunningNode(sys.argv[2], os.getpid(), "127.0.0.1", 4000, "http://localhost:4000", "/d")
 announcement = announce(Path(sys.argv[1]), node)
 print("announced", flush=True)

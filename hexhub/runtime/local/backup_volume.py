@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from hexhub.local import private_files
-from hexhub.local.mounts import unescaped
+from hexhub.runtime.local import private_files
+from hexhub.runtime.local.mounts import unescaped
 
 RECORD = "backup-volume"
 """A file in the data directory with the last mount point, for mounts that fstab does not list."""

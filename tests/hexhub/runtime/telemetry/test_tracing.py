@@ -14,8 +14,8 @@ from opentelemetry.sdk.trace import ReadableSpan
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from hexhub.telemetry import logs, tracing
-from hexhub.telemetry.otel import Spans
+from hexhub.runtime.telemetry import logs, tracing
+from hexhub.runtime.telemetry.otel import Spans
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
@@ -119,7 +119,7 @@ def test_tracing_without_the_otel_extra_reports_how_to_install_it() -> None:
     code = (
         "import sys; sys.modules['opentelemetry'] = None\n"
         "from hexhub.errors import CannotStart\n"
-        "try:\n    import hexhub.telemetry.otel\n"
+        "try:\n    import hexhub.runtime.telemetry.otel\n"
         "except CannotStart as error:\n    print(error)"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

@@ -13,7 +13,7 @@ from aiohttp import ClientConnectorCertificateError, ClientHttpProxyError, web
 from aiohttp.test_utils import RawTestServer
 
 import hexhub
-from hexhub.outbound.http_client import Client, NotAllowed, is_public, proxy_for
+from hexhub.runtime.outbound.http_client import Client, NotAllowed, is_public, proxy_for
 from hexhub.storage.s3.client import Bucket, new_client
 from tests.hexhub.http import certificates
 

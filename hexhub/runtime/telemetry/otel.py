@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from hexhub import __version__
 from hexhub.errors import CannotStart
-from hexhub.telemetry import tracing
+from hexhub.runtime.telemetry import tracing
 
 try:
     from opentelemetry import trace

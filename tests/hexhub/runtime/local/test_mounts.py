@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.local.mounts import network_file_system
+from hexhub.runtime.local.mounts import network_file_system
 
 MOUNTS = r"""
 21 1 254:1 / / rw,relatime shared:1 - ext4 /dev/vda1 rw

@@ -8,11 +8,11 @@ import sys
 
 import pytest
 
-from hexhub.telemetry import logs
+from hexhub.runtime.telemetry import logs
 
 SCRIPT = """
 import logging
-from hexhub.telemetry import logs, tracing
+from hexhub.runtime.telemetry import logs, tracing
 
 log = logs.configure(FORMAT, "info")
 secret = "canary-in-a-variable"  # not in the failing line, which a traceback quotes

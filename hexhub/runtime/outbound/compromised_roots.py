@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from hexhub.outbound import trust_store
+from hexhub.runtime.outbound import trust_store
 
 PUBLIC_KEYS = {
     "emSign ECC Root CA - G3 (CVE-2026-111943)": bytes.fromhex(

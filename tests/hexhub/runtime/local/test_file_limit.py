@@ -4,7 +4,7 @@ import resource
 
 import pytest
 
-from hexhub.local.file_limit import raise_file_limit
+from hexhub.runtime.local.file_limit import raise_file_limit
 
 UNLIMITED = 2**63 - 1
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.local.ownership import restore_ownership
+from hexhub.runtime.local.ownership import restore_ownership
 
 NOBODY = 65534
 
