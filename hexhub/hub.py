@@ -28,8 +28,6 @@ from hexhub.domain.auth.tokens import TokenInputs
 from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.findings.results import Findings
-from hexhub.findings.runner import CheckRunner
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.formats.network.ip_addresses import Network
@@ -41,6 +39,8 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.sources.sources import Sources
+from hexhub.monitoring.findings.results import Findings
+from hexhub.monitoring.findings.runner import CheckRunner
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
 from hexhub.repositories.filtered import FilteredRepositories

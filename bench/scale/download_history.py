@@ -15,7 +15,7 @@ from statistics import median
 
 from bench.scale.disk_usage import snapshot_size
 from hexhub.formats.repository.download_events import DownloadedRelease, Downloader, DownloadEvent
-from hexhub.metrics.request_stats import RequestStats
+from hexhub.monitoring.metrics.request_stats import RequestStats
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 

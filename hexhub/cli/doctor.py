@@ -26,10 +26,10 @@ from hexhub.cli.diagnostics.finding_text import address_fix, describe_condition,
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import ONE_NODE, THIS_CLUSTER
-from hexhub.findings import conditions
-from hexhub.findings.backups import NOT_SCHEDULED
-from hexhub.findings.finding import Finding
-from hexhub.findings.upgrade import ACTIONS
+from hexhub.monitoring.findings import conditions
+from hexhub.monitoring.findings.backups import NOT_SCHEDULED
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.upgrade import ACTIONS
 
 MACHINE_CHECKS = (
     "settings, disk, file limit, sandbox, key files, certificate, DNS, bucket, SMTP, upstream"

@@ -83,7 +83,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     claims: frozenset[str] = frozenset()
     """The exclusive work that the member is doing, or is about to start."""
     findings: bytes = b""
-    """The member's own findings, which `findings/results.py` encodes. Since 0.8.0."""
+    """The member's own findings, which `monitoring/findings/results.py` encodes. Since 0.8.0."""
     findings_at: float = NEVER
 
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from hexhub.http.response_cache.terms import CacheTerms
     from hexhub.http.routes import Route
     from hexhub.hub import Hub
-    from hexhub.metrics.page import Metrics
+    from hexhub.monitoring.metrics.page import Metrics
 
 
 @dataclass(slots=True)

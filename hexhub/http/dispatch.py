@@ -34,8 +34,8 @@ from hexhub.http.response_cache.lookup import CacheLookup, new_request_id
 from hexhub.http.response_cache.request_matcher import REQUEST_ID_LENGTHS
 from hexhub.http.routes import Access, Handler, Route, Router
 from hexhub.hub import Hub
-from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.origin import OWN_REQUEST_HEADER
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.runtime.telemetry import tracing
 
 Log: TypeAlias = structlog.typing.FilteringBoundLogger

@@ -30,8 +30,6 @@ from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
-from hexhub.findings.results import Findings
-from hexhub.findings.runner import CheckRunner
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.health import membership
@@ -59,8 +57,10 @@ from hexhub.hub import (
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.mail import Sender
-from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.sources import Sources
+from hexhub.monitoring.findings.results import Findings
+from hexhub.monitoring.findings.runner import CheckRunner
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import earlier_departure
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, follow_cluster

@@ -31,7 +31,7 @@ from hexhub.http.response_cache.address_rules import CurrentAddressFilter
 from hexhub.http.server import HttpServer
 from hexhub.http.tls import Certificates
 from hexhub.hub import Hub
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
 from hexhub.node.background import background_tasks
 from hexhub.node.background.health_monitor import HealthMonitor

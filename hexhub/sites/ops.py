@@ -14,7 +14,7 @@ from hexhub.formats.network.admin_requests import NODE_HEADER
 from hexhub.http import auth, forwarding, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.metrics.page import CONTENT_TYPE
+from hexhub.monitoring.metrics.page import CONTENT_TYPE
 from hexhub.sites.shared.accounts import admin_networks
 from hexhub.sites.shared.membership import cluster_members, cluster_requests
 from hexhub.sites.shared.operations import health_checks

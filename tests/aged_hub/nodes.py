@@ -17,7 +17,7 @@ from argon2 import PasswordHasher
 from hexhub import config
 from hexhub.http.listening import bind
 from hexhub.hub import Hub
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app, serving
 from hexhub.node.background import background_tasks
 from hexhub.node.reloading import SettingsReloader

@@ -8,7 +8,12 @@ DIRECTORIES = {
     "cluster": ("cluster", "operator_model", "hexhub/health", "hexhub/node"),
     "deploy": ("deploy",),
     "mirror": ("hexhub/mirror", "hexhub/repositories", "end_to_end/journey"),
-    "operations": ("hexhub/cli", "hexhub/findings", "hexhub/metrics", "hexhub/runtime/telemetry"),
+    "operations": (
+        "hexhub/cli",
+        "hexhub/monitoring/findings",
+        "hexhub/monitoring/metrics",
+        "hexhub/runtime/telemetry",
+    ),
     "setup": ("hexhub/snippets", "end_to_end/journey"),
     "storage": ("hexhub/backup", "hexhub/storage", "operator_model"),
     "tooling": ("bench", "ci", "scripts", "support"),

@@ -35,7 +35,7 @@ from hexhub.formats.terms import erlang_external
 from hexhub.http.listening import bind
 from hexhub.http.readers.supervisor import Readers
 from hexhub.hub import Hub
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app, serving
 from hexhub.node.reloading import SettingsReloader
 from hexhub.schema import AuditRecord, Membership, User

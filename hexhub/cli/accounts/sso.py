@@ -14,8 +14,8 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
-from hexhub.findings.sso import GAPS
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.monitoring.findings.sso import GAPS
 
 BULK_TIMEOUT_S = 600.0
 AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier refresh tokens."

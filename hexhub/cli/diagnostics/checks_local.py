@@ -17,8 +17,8 @@ from hexhub.config.launch import Launch
 from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
-from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
+from hexhub.monitoring.findings.finding import Finding
 from hexhub.runtime.local.file_limit import raise_file_limit
 from hexhub.runtime.local.mounts import network_file_system
 from hexhub.storage.s3.client import check_extra

@@ -12,8 +12,8 @@ from hexhub.cli.framework.node import Options
 from hexhub.config import Config
 from hexhub.config.values import member_list
 from hexhub.errors import CannotStart
-from hexhub.findings.finding import Finding
-from hexhub.findings.identity import inactivity
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.identity import inactivity
 
 CHECK = "member list"
 UPDATE = (

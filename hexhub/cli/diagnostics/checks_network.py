@@ -17,9 +17,9 @@ from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError, Unavailable
-from hexhub.findings.cluster import REACH, describe_clock
-from hexhub.findings.finding import Finding
 from hexhub.formats.configuration import mail_server
+from hexhub.monitoring.findings.cluster import REACH, describe_clock
+from hexhub.monitoring.findings.finding import Finding
 from hexhub.runtime.outbound.proxies import proxy_for
 
 DIAL_S = 3.0

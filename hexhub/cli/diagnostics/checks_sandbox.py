@@ -7,7 +7,7 @@ import shlex
 import sys
 from collections.abc import Iterator
 
-from hexhub.findings.finding import Finding
+from hexhub.monitoring.findings.finding import Finding
 from hexhub.sandbox.task_loop import HAS_MEMORY_LIMIT
 from hexhub.sandbox.worker import TaskTimeout, Worker, WorkerUnavailable
 

@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common.local_node import warn
-from hexhub.findings.settings import FIXES
+from hexhub.monitoring.findings.settings import FIXES
 
 
 def warn_about_differences(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.config import Config
-from hexhub.findings.finding import Finding
-from hexhub.findings.trust_store import report_root
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.trust_store import report_root
 from hexhub.runtime.outbound import compromised_roots
 
 

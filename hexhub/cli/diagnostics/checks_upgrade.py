@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
-from hexhub.findings.finding import Finding
-from hexhub.findings.upgrade import ACTIONS
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.upgrade import ACTIONS
 
 
 def review_actions(options: Options, found: list[Finding], skipped: set[str]) -> Iterator[Finding]:

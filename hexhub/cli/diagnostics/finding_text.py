@@ -8,8 +8,8 @@ import click
 
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Options
-from hexhub.findings.conditions import Condition
-from hexhub.findings.finding import Finding
+from hexhub.monitoring.findings.conditions import Condition
+from hexhub.monitoring.findings.finding import Finding
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 

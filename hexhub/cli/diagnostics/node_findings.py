@@ -16,11 +16,11 @@ from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.diagnostics.health import request_health
 from hexhub.cli.framework.node import Failed, Options, quote_segment
-from hexhub.findings import trust_store
-from hexhub.findings.catalog import CLUSTER, HEALTH, SOURCES, VENDOR_TESTS, Check, Source
-from hexhub.findings.cluster import PROBES_S
-from hexhub.findings.finding import Finding, merge_identical
-from hexhub.findings.node import check_health
+from hexhub.monitoring.findings import trust_store
+from hexhub.monitoring.findings.catalog import CLUSTER, HEALTH, SOURCES, VENDOR_TESTS, Check, Source
+from hexhub.monitoring.findings.cluster import PROBES_S
+from hexhub.monitoring.findings.finding import Finding, merge_identical
+from hexhub.monitoring.findings.node import check_health
 
 RENEWAL_S = 200.0
 """Long enough for a vendor's test that hangs in an earlier run, and then in this one."""

@@ -13,11 +13,11 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import HUB_WIDE
-from hexhub.findings import backups, conditions
-from hexhub.findings.cluster import describe_cluster
-from hexhub.findings.finding import Finding
 from hexhub.formats.text.byte_counts import size
 from hexhub.health.service_state import ServiceState
+from hexhub.monitoring.findings import backups, conditions
+from hexhub.monitoring.findings.cluster import describe_cluster
+from hexhub.monitoring.findings.finding import Finding
 
 
 @click.command(cls=Command, target=HUB_WIDE)

@@ -27,9 +27,9 @@ from hexhub.cli.maintenance.cluster_waiting import (
     wait_until_safe,
     warn_if_not_copied,
 )
-from hexhub.findings.cluster import problem_findings
-from hexhub.findings.identity import identity_findings, inactivity
-from hexhub.findings.upgrade import check_schema
+from hexhub.monitoring.findings.cluster import problem_findings
+from hexhub.monitoring.findings.identity import identity_findings, inactivity
+from hexhub.monitoring.findings.upgrade import check_schema
 
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""

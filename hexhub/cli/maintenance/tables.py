@@ -11,7 +11,7 @@ from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
-from hexhub.findings.tables import describe_comparison
+from hexhub.monitoring.findings.tables import describe_comparison
 
 TIMEOUT_S = 3600.0
 DIGEST_LENGTH = 16

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
-from hexhub.findings.mirror import group_paths
+from hexhub.monitoring.findings.mirror import group_paths
 
 REASON = "it was prefetched, but then evicted; prefetch it again"
 

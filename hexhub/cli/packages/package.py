@@ -12,7 +12,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
-from hexhub.findings.packages import SERVE_AGAIN
+from hexhub.monitoring.findings.packages import SERVE_AGAIN
 
 STATES = {
     "hosted": "hosted",

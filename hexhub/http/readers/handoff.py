@@ -28,7 +28,7 @@ from hexhub.http.response_cache.address_rules import CurrentAddressFilter
 from hexhub.http.response_cache.cache import Body, CachedResponse, Grant
 from hexhub.http.response_cache.lookup import Hit
 from hexhub.http.server import HttpServer, TransferredConnection
-from hexhub.metrics.request_stats import RequestStats
+from hexhub.monitoring.metrics.request_stats import RequestStats
 
 OUTBOX_MAX = 1024
 """Messages queued per reader. Further responses are dropped, and resent after a cache miss."""

@@ -12,7 +12,7 @@ from hexhub.formats.repository.download_events import DownloadEvent
 from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.address_rules import AddressRules
 from hexhub.http.response_cache.cache import CachedResponse, Grant
-from hexhub.metrics.request_stats import Sums
+from hexhub.monitoring.metrics.request_stats import Sums
 
 MESSAGE_MAX: Final = 160 * 1024
 """Maximum message size in bytes, slightly below the kernel's limit."""

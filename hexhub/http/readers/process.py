@@ -40,7 +40,7 @@ from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache.address_rules import AddressFilter
 from hexhub.http.response_cache.cache import ResponseCache
 from hexhub.http.response_cache.lookup import CacheLookup
-from hexhub.metrics.request_stats import RequestStats, Sums
+from hexhub.monitoring.metrics.request_stats import RequestStats, Sums
 from hexhub.runtime.telemetry.line_buffer import WAIT_S, LineBuffer, StandardError
 from hexhub.runtime.telemetry.log_file import LogFile
 

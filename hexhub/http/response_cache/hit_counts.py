@@ -15,7 +15,7 @@ from hexhub.domain.catalog import daily_usage
 from hexhub.formats.configuration.rate_limits import PUBLISH
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.metrics.request_stats import RequestStats
+from hexhub.monitoring.metrics.request_stats import RequestStats
 from hexhub.schema import PUBLIC, Release
 
 CounterKey: TypeAlias = tuple[str, ...]

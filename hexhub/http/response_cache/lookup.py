@@ -33,7 +33,7 @@ from hexhub.http.response_cache.request_matcher import (
     Profile,
     match_request,
 )
-from hexhub.metrics.request_stats import BOUNDS, RequestStats
+from hexhub.monitoring.metrics.request_stats import BOUNDS, RequestStats
 
 if TYPE_CHECKING:
     from hexhub.http.request_log import RequestLog

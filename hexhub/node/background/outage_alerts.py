@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from hexhub.domain.operations import problem_alerts
 from hexhub.errors import Unavailable
-from hexhub.findings import conditions, service
 from hexhub.health.reports import EMAIL, NEVER
 from hexhub.health.service_state import ServiceState
 from hexhub.hub import Hub
+from hexhub.monitoring.findings import conditions, service
 from hexhub.node.background import outbound_tasks
 from hexhub.runtime.task_runner import Task
 

@@ -10,9 +10,9 @@ import msgspec
 from cluster import Change
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound
-from hexhub.findings.catalog import CLUSTER, HEALTH, VENDOR_TESTS, Cost, Source
 from hexhub.health.service_state import Readiness
 from hexhub.hub import Hub
+from hexhub.monitoring.findings.catalog import CLUSTER, HEALTH, VENDOR_TESTS, Cost, Source
 from hexhub.schema import AuditRecord, User
 from hexhub.sites import operator
 from hexhub.sites.operator.framework.specs import spec_of

@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.sites.web.common.formatting import size
 from tests.end_to_end.support.person import Person
-from tests.hexhub.findings.overview import listed, usage_rows
+from tests.hexhub.monitoring.findings.overview import listed, usage_rows
 from tests.hexhub.packages import package
 from tests.support import hex_upstream
 from tests.support.issuer import issuing_beside as on_thread

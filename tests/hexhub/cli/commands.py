@@ -20,7 +20,7 @@ from hexhub import cli
 from hexhub.cli.framework.commands import find_command
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.server import HttpServer
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.runtime.local import control_socket
 from hexhub.sites import operator
 from tests.hexhub import hubs

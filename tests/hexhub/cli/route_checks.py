@@ -1,8 +1,8 @@
 """Runs some of `doctor`'s checks on a node's routes, as for a node that cannot list its findings."""
 
 from hexhub.cli.diagnostics import node_findings
-from hexhub.findings.backups import NOT_SCHEDULED
-from hexhub.findings.catalog import SOURCES, VENDOR_TESTS
+from hexhub.monitoring.findings.backups import NOT_SCHEDULED
+from hexhub.monitoring.findings.catalog import SOURCES, VENDOR_TESTS
 
 
 def checks_of(*routes):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.findings.identity import identity_findings
+from hexhub.monitoring.findings.identity import identity_findings
 
 
 @pytest.mark.parametrize(("role", "advice"), [("joining", "keep"), ("follower", "delete")])

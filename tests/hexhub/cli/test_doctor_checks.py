@@ -17,9 +17,9 @@ import pytest
 from hexhub.cli.diagnostics import checks_local, checks_network
 from hexhub.cli.framework.node import Options
 from hexhub.config import Config
-from hexhub.findings import cluster
-from hexhub.findings.finding import Finding
 from hexhub.formats.crypto import signing_key
+from hexhub.monitoring.findings import cluster
+from hexhub.monitoring.findings.finding import Finding
 from hexhub.node.wiring.check_inputs import CheckInputs
 from hexhub.storage.s3 import retries
 from hexhub.tasks.clock_skew import ClockSkew

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.findings.cluster import check_members
+from hexhub.monitoring.findings.cluster import check_members
 
 WHY = "the other end holds another secret"
 

@@ -12,7 +12,7 @@ from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_upgrade
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.domain.core import cluster_version, settings
-from hexhub.findings import cluster, sso, upgrade
+from hexhub.monitoring.findings import cluster, sso, upgrade
 from hexhub.schema import FormerName, Setting, schema
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.stubs import StubTransport

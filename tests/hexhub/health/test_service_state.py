@@ -2,10 +2,10 @@
 
 import pytest
 
-from hexhub.findings import conditions
-from hexhub.findings.finding import Finding
-from hexhub.findings.service import check_service
 from hexhub.health.service_state import Readiness, ServiceState, decide
+from hexhub.monitoring.findings import conditions
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.service import check_service
 
 READY, FULL = Readiness(), Readiness(publish="disk full")
 DRAINED = Readiness(download="drained", publish="drained")

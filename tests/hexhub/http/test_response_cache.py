@@ -19,7 +19,7 @@ from hypothesis import given, settings, strategies as st
 
 from hexhub import config
 from hexhub.http.response_cache.request_matcher import layout_of, match_request
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub

@@ -9,8 +9,8 @@ import pytest
 from hexhub.config import values
 from hexhub.derived.cluster_settings import FILES_INTERVAL_S
 from hexhub.domain.operations import member_settings
-from hexhub.findings.settings import settings_findings
 from hexhub.formats.configuration.strictness import INHERITED
+from hexhub.monitoring.findings.settings import settings_findings
 from hexhub.node.background import background_tasks
 from hexhub.node.wiring.local_settings import COMPARED
 from tests.hexhub import hubs

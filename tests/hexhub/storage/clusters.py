@@ -14,7 +14,7 @@ from aiohttp.web import ServerRunner, TCPSite
 
 from hexhub import config
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, quiet_log

@@ -10,7 +10,7 @@ from hexhub.domain.catalog import download_history
 from hexhub.domain.catalog.download_history_search import Filter, search
 from hexhub.formats.repository.download_events import DownloadedRelease, Downloader
 from hexhub.http.readers import messages
-from hexhub.metrics import request_stats
+from hexhub.monitoring.metrics import request_stats
 from hexhub.schema import DownloadRecord, LocalValue, MemberSettings
 from hexhub.tasks import download_history as recording, download_history_cleanup
 from tests.hexhub.tasks.download_events import events

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hexhub.domain.accounts import suspension
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.findings.access import check_administrators
+from hexhub.monitoring.findings.access import check_administrators
 from hexhub.schema import Mail, User
 from hexhub.tasks import missing_administrators
 from tests.hexhub.browser import Browser
-from tests.hexhub.findings.overview import checked_overview
 from tests.hexhub.hubs import TestHub
+from tests.hexhub.monitoring.findings.overview import checked_overview
 
 PASSWORD = "a good password"
 

@@ -13,12 +13,12 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import users
 from hexhub.domain.operations import jobs
 from hexhub.domain.rules import upstream_names
-from hexhub.findings import backups, conditions
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.findings import backups, conditions
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.web.admin import (
     cluster,

@@ -19,7 +19,7 @@ from hexhub.backup.restoring import replacement
 from hexhub.backup.schedules.base import IncompleteBackup
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.errors import StorageFull
-from hexhub.findings.backups import check_backups
+from hexhub.monitoring.findings.backups import check_backups
 from hexhub.storage.spool import Spool
 from tests.hexhub.backup.command_support import printed_json
 from tests.hexhub.backup.local_site import CACHED, local_site

@@ -3,7 +3,7 @@
 import pytest
 
 from hexhub.errors import StorageFull
-from hexhub.findings.backups import check_backups
+from hexhub.monitoring.findings.backups import check_backups
 from tests.hexhub.backup.command_support import printed_json
 from tests.hexhub.backup.local_site import CACHED, local_site
 

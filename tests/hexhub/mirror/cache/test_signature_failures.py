@@ -8,9 +8,9 @@ from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.response_info import FAILURE_HEADER
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
-from tests.hexhub.findings.overview import listed
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
 from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses
+from tests.hexhub.monitoring.findings.overview import listed
 from tests.support import chained_upstream
 from tests.support.chained_upstream import Phase
 from tests.support.locks import mix_lock

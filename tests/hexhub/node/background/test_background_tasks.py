@@ -10,7 +10,7 @@ from hexhub import config
 from hexhub.node.background import background_tasks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.findings.overview import checked_overview, listed
+from tests.hexhub.monitoring.findings.overview import checked_overview, listed
 from tests.support.node import ROOT
 
 NOT_CONFIGURED_HERE = {

@@ -10,7 +10,7 @@ from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
-from hexhub.findings.sso import check_deprovisioning
+from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser, User
 from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_group_roles

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from hexhub.findings.node import check_health
+from hexhub.monitoring.findings.node import check_health
 from hexhub.storage.disk.local import LocalStorage
 
 

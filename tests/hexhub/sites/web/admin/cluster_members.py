@@ -11,7 +11,7 @@ from aiohttp.web import ServerRunner, TCPSite
 from argon2 import PasswordHasher
 
 from hexhub import config
-from hexhub.metrics.page import Metrics
+from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.hubs import SIGNING_KEY, TestHub, quiet_log
 from tests.support.clock import ManualClock

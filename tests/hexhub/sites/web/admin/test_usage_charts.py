@@ -15,7 +15,7 @@ from hexhub.sites.web.admin import usage
 from hexhub.sites.web.common.formatting import size
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.findings.overview import usage_rows
+from tests.hexhub.monitoring.findings.overview import usage_rows
 from tests.hexhub.packages import package
 from tests.support import hex_upstream
 

@@ -10,7 +10,7 @@ from hexhub.domain.accounts import invitations, users
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.findings.access import check_administrators
+from hexhub.monitoring.findings.access import check_administrators
 from hexhub.schema import Publisher, Setting, SsoBlock
 from hexhub.tasks import sso_blocks, sso_rechecks
 from tests.hexhub.browser import Browser

@@ -10,7 +10,7 @@ from hexhub.domain.auth import oauth_clients
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import identities, rechecks
 from hexhub.errors import Invalid
-from hexhub.findings.sso import check_deprovisioning
+from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import Mail
 from hexhub.tasks import sso_rechecks, sso_reminders
 from tests.hexhub.browser import Browser

@@ -1,0 +1,43 @@
+"""Checks of rules and package names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.text.shell import format_command
+from hexhub.monitoring.findings.finding import Finding
+
+SERVE_AGAIN = "hexhub package allow hexpm/NAME --wins upstream"
+
+
+def check_rules(rows: list[dict[str, Any]]) -> Iterator[Finding]:
+    """Report stored rules that probably miss their target."""
+    for row in rows:
+        remove = format_command(
+            "hexhub rules remove",
+            display_name(row["id"]),
+            options=f"--repository {row['repository']}",
+        )
+        fix = f"if the rule is a mistake, add the intended one and run: {remove}"
+        yield Finding("rules", "note", " ".join(row["warnings"]), fix)
+
+
+def check_withheld_names(rows: list[dict[str, Any]]) -> Iterator[Finding]:
+    """Report cached upstream packages that are no longer served."""
+    if names := [row["name"] for row in rows]:
+        message = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
+        fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
+        yield Finding("names", "note", message, fix, "withheld_packages")
+
+
+def check_removed_names(rows: list[dict[str, Any]]) -> Iterator[Finding]:
+    """Report removed packages whose names exist upstream, until an exception selects a package."""
+    if count := sum(row.get("state", "hosted") != "hosted" for row in rows):
+        message = f"removed or reverted packages whose names exist upstream: {count}"
+        fix = (
+            "list them with hexhub package clashes, then run "
+            "hexhub package allow REPOSITORY/NAME with --wins upstream or --wins own"
+        )
+        yield Finding("name clashes", "note", message, fix, "removed_names")
