@@ -32,24 +32,12 @@ from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.formats.network.ip_addresses import Network
 from hexhub.health.member_health import MemberHealth
-from hexhub.limits.failed_attempts import FailedAttempts
-from hexhub.limits.rate_limits import Limits
-from hexhub.mail import Sender
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.sources.sources import Sources
 from hexhub.monitoring.findings.results import Findings
 from hexhub.monitoring.findings.runner import CheckRunner
-from hexhub.oidc.openid import Issuers
-from hexhub.oidc.sso import Provider
-from hexhub.repositories.filtered import FilteredRepositories
-from hexhub.repositories.git_remotes import GitRemotes
-from hexhub.repositories.hosted import HostedRegistry
-from hexhub.repositories.image_proxy import ImageProxy
-from hexhub.repositories.lock_check import LockCheck
-from hexhub.repositories.merged import MergedRepository, ResignedRepositories
-from hexhub.repositories.registry_key import RegistryKey
 from hexhub.runtime.passwords import Passwords
 from hexhub.runtime.retry_after import RetryAfter
 from hexhub.runtime.task_runner import TaskRunner
@@ -57,7 +45,19 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
-from hexhub.search import DocsSearch, PackageCatalog
+from hexhub.services.limits.failed_attempts import FailedAttempts
+from hexhub.services.limits.rate_limits import Limits
+from hexhub.services.mail import Sender
+from hexhub.services.oidc.openid import Issuers
+from hexhub.services.oidc.sso_client import Provider
+from hexhub.services.repositories.filtered import FilteredRepositories
+from hexhub.services.repositories.git_remotes import GitRemotes
+from hexhub.services.repositories.hosted import HostedRegistry
+from hexhub.services.repositories.image_proxy import ImageProxy
+from hexhub.services.repositories.lock_check import LockCheck
+from hexhub.services.repositories.merged import MergedRepository, ResignedRepositories
+from hexhub.services.repositories.registry_key import RegistryKey
+from hexhub.services.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.copying.backlog import Backlogs

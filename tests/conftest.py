@@ -31,7 +31,7 @@ pytest.register_assert_rewrite(
     "tests.hexhub.cli.export_site",
     "tests.hexhub.cli.local_machine",
     "tests.hexhub.cli.name_scene",
-    "tests.hexhub.repositories.merged_registry",
+    "tests.hexhub.services.repositories.merged_registry",
     "tests.hexhub.sites.api.access_table",
     "tests.hexhub.sites.api.ci_jobs",
     "tests.hexhub.sites.api.example_projects",

@@ -32,8 +32,8 @@ from hexhub.formats.licenses import license_terms
 from hexhub.formats.terms import erlang_text
 from hexhub.formats.text import html_text
 from hexhub.http import bodies
-from hexhub.search.sources import PAGE_MAX, TEXT_MAX
-from hexhub.search.text import split_words
+from hexhub.services.search.sources import PAGE_MAX, TEXT_MAX
+from hexhub.services.search.text import split_words
 from hexhub.sites.api import hub_config as api_hub_config
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

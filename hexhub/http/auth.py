@@ -29,9 +29,9 @@ from hexhub.http import client_workarounds, otp, request_log, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
-from hexhub.limits.failed_attempts import SIGN_IN
 from hexhub.schema import PUBLIC, Key, Membership, Session, Token, User
 from hexhub.schema.access_types import Domain
+from hexhub.services.limits.failed_attempts import SIGN_IN
 
 GRANT_TTL_S = 60.0
 """How long a permission may be cached while the rows that grant it are unchanged."""

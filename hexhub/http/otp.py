@@ -11,8 +11,8 @@ from hexhub.errors import Forbidden, Malformed, TooManyRequests, Unauthenticated
 from hexhub.formats.crypto import one_time_password, sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER
 from hexhub.schema import TwoFactor, User
+from hexhub.services.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER
 
 PURPOSE = "second factor"
 """The encryption context of stored TOTP secrets."""

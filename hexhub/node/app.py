@@ -54,9 +54,6 @@ from hexhub.hub import (
     Sandbox,
     Search,
 )
-from hexhub.limits.failed_attempts import FailedAttempts
-from hexhub.limits.rate_limits import Limits
-from hexhub.mail import Sender
 from hexhub.mirror.sources.sources import Sources
 from hexhub.monitoring.findings.results import Findings
 from hexhub.monitoring.findings.runner import CheckRunner
@@ -77,11 +74,6 @@ from hexhub.node.wiring.components import (
 )
 from hexhub.node.wiring.local_settings import LocalSettings
 from hexhub.node.wiring.mirrors import MirrorServices, open_mirrors, refetch
-from hexhub.repositories.filtered import FilteredRepositories
-from hexhub.repositories.git_remotes import GitRemotes
-from hexhub.repositories.hosted import HostedRegistry
-from hexhub.repositories.merged import MergedRepository, ResignedRepositories
-from hexhub.repositories.registry_key import RegistryKey
 from hexhub.runtime.passwords import Passwords
 from hexhub.runtime.retry_after import RetryAfter
 from hexhub.runtime.telemetry import tracing
@@ -89,7 +81,15 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
-from hexhub.search import DocsSearch, PackageCatalog
+from hexhub.services.limits.failed_attempts import FailedAttempts
+from hexhub.services.limits.rate_limits import Limits
+from hexhub.services.mail import Sender
+from hexhub.services.repositories.filtered import FilteredRepositories
+from hexhub.services.repositories.git_remotes import GitRemotes
+from hexhub.services.repositories.hosted import HostedRegistry
+from hexhub.services.repositories.merged import MergedRepository, ResignedRepositories
+from hexhub.services.repositories.registry_key import RegistryKey
+from hexhub.services.search import DocsSearch, PackageCatalog
 from hexhub.sites import (
     api,
     client_setup,

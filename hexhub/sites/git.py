@@ -31,8 +31,8 @@ from hexhub.http import auth, bodies, download_history, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.repositories.git_remotes import Commits
 from hexhub.schema import PUBLIC, Downloads, Release
+from hexhub.services.repositories.git_remotes import Commits
 from hexhub.sites.shared.catalog import git_releases
 from hexhub.sites.shared.content import archives
 

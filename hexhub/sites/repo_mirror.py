@@ -22,8 +22,8 @@ from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER, RELAY_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
-from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
+from hexhub.services.repositories import SignedResource
 from hexhub.storage.backends import layers_of
 
 OCTETS = "application/octet-stream"

@@ -17,7 +17,7 @@ from hexhub.errors import HubError, SsoRequired
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http import client_workarounds, responses
 from hexhub.http.call import Call
-from hexhub.repositories import signing
+from hexhub.services.repositories import signing
 from hexhub.sites import repo_mirror
 from hexhub.sites.shared.content import archives
 from hexhub.sites.shared.content.refusals import Refusal

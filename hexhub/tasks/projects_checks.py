@@ -58,7 +58,7 @@ RowKey = tuple[type[Record], tuple[str, ...]]
 
 
 class LockChecker(Protocol):
-    """Finds problems in locked releases. Implemented in `repositories/lock_check.py`."""
+    """Finds problems in locked releases. Implemented in `services/repositories/lock_check.py`."""
 
     async def check(
         self,

@@ -13,13 +13,13 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles, issuer_moves, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
-from hexhub.limits.sso_failures import Failures
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import GroupMapping, Identity, Organization, ScimUser, UserGroups
+from hexhub.services.limits.sso_failures import Failures
 
 if TYPE_CHECKING:
     from cluster import Store
-    from hexhub.oidc.sso import Provider
+    from hexhub.services.oidc.sso_client import Provider
 
 EVERY_S = 600.0
 FIRST_RUN_S = 10.0

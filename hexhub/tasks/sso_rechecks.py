@@ -28,10 +28,16 @@ from hexhub.domain.sso import (
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.formats.crypto import sealed
 from hexhub.health.member_health import Watch, unwatched
-from hexhub.oidc.openid import BadToken, IssuerUnavailable
-from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
 from hexhub.runtime.task_runner import Batch
 from hexhub.schema import Identity
+from hexhub.services.oidc.openid import BadToken, IssuerUnavailable
+from hexhub.services.oidc.sso_client import (
+    InvalidGrant,
+    Provider,
+    ProviderSettings,
+    RequestRejected,
+    SignInError,
+)
 from hexhub.tasks import sso_group_roles
 
 if TYPE_CHECKING:

@@ -26,7 +26,7 @@ from tests.aged_hub import (
 from tests.aged_hub.ledger import Ledger
 from tests.aged_hub.site import Services, Site
 from tests.hexhub import hubs, mirrors
-from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.services.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support import aged_hub as aged, packages, provider
 from tests.support.issuer import issuing

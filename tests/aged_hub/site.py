@@ -19,7 +19,7 @@ from tests.aged_hub.nodes import PATIENCE_S, Node, eventually
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli import commands
 from tests.hexhub.hubs import Person, Response, TestHub
-from tests.hexhub.mail.servers import Mailbox
+from tests.hexhub.services.mail.servers import Mailbox
 from tests.support import aged_hub as aged
 from tests.support.issuer import TestIssuer
 from tests.support.provider import TestProvider

@@ -7,7 +7,7 @@ DIRECTORIES = {
     "clients": ("end_to_end/journey",),
     "cluster": ("cluster", "operator_model", "hexhub/health", "hexhub/node"),
     "deploy": ("deploy",),
-    "mirror": ("hexhub/mirror", "hexhub/repositories", "end_to_end/journey"),
+    "mirror": ("hexhub/mirror", "hexhub/services/repositories", "end_to_end/journey"),
     "operations": (
         "hexhub/cli",
         "hexhub/monitoring/findings",

@@ -19,9 +19,9 @@ from hexhub.storage.s3 import client as s3_client
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import Node
 from tests.hexhub.http import certificates
-from tests.hexhub.mail import servers
-from tests.hexhub.mail.outbox import queue, waiting
 from tests.hexhub.packages import package
+from tests.hexhub.services.mail import servers
+from tests.hexhub.services.mail.outbox import queue, waiting
 from tests.hexhub.tasks.webhook_delivery import added
 from tests.support.polling import eventually
 from tests.support.receiver import Receiver

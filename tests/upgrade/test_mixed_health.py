@@ -2,7 +2,7 @@
 
 import json
 
-from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.services.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support.issuer import issuing_beside as on_thread
 from tests.support.members import start

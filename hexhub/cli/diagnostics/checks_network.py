@@ -135,7 +135,7 @@ def check_smtp(config: Config) -> Iterator[Finding]:
 
 async def _try_mail(server: mail_server.MailServer) -> str | None:
     """Connect to the SMTP server and return the error, if any."""
-    from hexhub.mail.delivery import Connection
+    from hexhub.services.mail.delivery import Connection
 
     connection = Connection(server, None)
     try:

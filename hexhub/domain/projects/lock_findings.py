@@ -1,6 +1,6 @@
 """Findings for the releases in a lock file, and the versions that fix them.
 
-These are pure functions; `repositories/lock_check.py` loads the registry data.
+These are pure functions; `services/repositories/lock_check.py` loads the registry data.
 """
 
 from __future__ import annotations

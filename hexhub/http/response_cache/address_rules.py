@@ -12,7 +12,7 @@ from hexhub.formats.network import ip_addresses
 from hexhub.formats.network.ip_addresses import Network
 
 if TYPE_CHECKING:
-    from hexhub.limits.rate_limits import Limits
+    from hexhub.services.limits.rate_limits import Limits
 
 BLOCKED, UNLIMITED = "blocked", "unlimited"
 """Values of `schema.KnownNetwork.rule`."""

@@ -10,7 +10,6 @@ from hexhub import __version__
 from hexhub.backup.schedules import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
-from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.node import startup_message
 from hexhub.node.background import (
     daily_usage,
@@ -26,6 +25,7 @@ from hexhub.node.background.outage_alerts import OutageAlerts
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.runtime import allocator
 from hexhub.runtime.task_runner import Task
+from hexhub.services.limits.rate_limit_sync import LimitExchange
 from hexhub.sites.shared.configuration import hub_config
 from hexhub.sites.shared.membership import cluster_join_audit
 from hexhub.tasks import (

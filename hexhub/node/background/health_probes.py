@@ -18,8 +18,13 @@ from hexhub.backup.threads import run_in_thread
 from hexhub.errors import StorageFull
 from hexhub.health import reports
 from hexhub.hub import Hub
-from hexhub.oidc.sso import AuthorizationRequest, InvalidGrant, RequestRejected, SignInError
-from hexhub.oidc.sso.endpoints import ClientOrCodeRejected, ClientRejected
+from hexhub.services.oidc.sso_client import (
+    AuthorizationRequest,
+    InvalidGrant,
+    RequestRejected,
+    SignInError,
+)
+from hexhub.services.oidc.sso_client.endpoints import ClientOrCodeRejected, ClientRejected
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.storage.backends import layers_of
 

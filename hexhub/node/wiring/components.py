@@ -26,11 +26,11 @@ from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
-from hexhub.oidc.openid import Issuers
-from hexhub.oidc.sso import Provider, ProviderSettings
-from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.runtime.local.backup_volume import BackupVolume
 from hexhub.runtime.outbound.http_client import Client
+from hexhub.services.oidc.openid import Issuers
+from hexhub.services.oidc.sso_client import Provider, ProviderSettings
+from hexhub.services.repositories.image_proxy import ImageProxy
 from hexhub.storage import Storage
 from hexhub.storage.backends import adapt, layers_of
 from hexhub.storage.caches import replica_cache

@@ -21,7 +21,7 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases.upstream_rows import to_release_row
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import PUBLIC, CachedFile
-from hexhub.search import Query
+from hexhub.services.search import Query
 from hexhub.sites.api import render
 from hexhub.sites.api.render import Object
 from hexhub.sites.shared.catalog import cached_metadata, cached_search

@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.search import PackageSummary, Query
+from hexhub.services.search import PackageSummary, Query
 from hexhub.sites.api import access, paging, render, upstream
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists

@@ -13,7 +13,7 @@ from hexhub.errors import TooManyRequests
 from hexhub.formats.configuration.rate_limits import EXCHANGE
 from hexhub.http import stale_permissions
 from hexhub.http.call import Call
-from hexhub.limits.rate_limits import RateLimitStatus
+from hexhub.services.limits.rate_limits import RateLimitStatus
 
 UNLIMITED = frozenset({"/api", "/api/oidc/audience", "/api/trusted-publishing/audience"})
 """Routes with a constant response."""

@@ -14,9 +14,9 @@ from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.oidc import openid
-from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.schema import Permission, SpentToken
+from hexhub.services.oidc import openid
+from hexhub.services.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.sites.api import access, rate_limiting
 from hexhub.sites.api.pipeline import api
 

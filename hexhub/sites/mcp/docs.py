@@ -10,7 +10,7 @@ from hexhub.domain.accounts import viewers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
-from hexhub.search.scope import Scope
+from hexhub.services.search.scope import Scope
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
 from hexhub.sites.shared.catalog import visible_releases

@@ -13,8 +13,8 @@ from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
 from hexhub.formats.configuration.rule_names import cite
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
-from hexhub.search import Query
-from hexhub.search.names import NameQuery
+from hexhub.services.search import Query
+from hexhub.services.search.names import NameQuery
 from hexhub.sites.shared.catalog import (
     availability,
     cached_search,

@@ -31,7 +31,7 @@ from hexhub.schema.base import schema
 from tests.hexhub import grants, hubs, mirrors
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.services.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support import aged_hub, provider
 from tests.support.issuer import issuing

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hexhub.mail import text
+from hexhub.services.mail import text
 from tests.end_to_end.support.blocking_proxy import BlockingProxy
 from tests.end_to_end.support.clean import Machine
 from tests.end_to_end.support.mix import mix_home, write_project

@@ -22,7 +22,7 @@ from tests.end_to_end.cluster.breakable import FORBIDDEN, FULL_DISK, BreakableNo
 from tests.end_to_end.support import balancers
 from tests.end_to_end.support.minio import BUCKET, Minio
 from tests.end_to_end.support.person import Person
-from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.services.mail.servers import mail_server
 from tests.ports import free_ports
 from tests.support import hex_upstream, provider as providers
 from tests.support.issuer import issuing_beside as on_thread

@@ -6,8 +6,8 @@ import json
 import pytest
 
 from hexhub.domain.core import settings
-from hexhub.mail.text import render_email
 from hexhub.schema import Mail, Setting
+from hexhub.services.mail.text import render_email
 from hexhub.sites.shared.configuration import rule_effects
 from tests.hexhub.cli.name_scene import scene as scene
 from tests.hexhub.hubs import Person

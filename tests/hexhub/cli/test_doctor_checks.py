@@ -28,7 +28,7 @@ from tests.hexhub.cli.doctor_settings import settings
 from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
-from tests.hexhub.mail.servers import mail_server
+from tests.hexhub.services.mail.servers import mail_server
 from tests.hexhub.storage.peer_nodes import storage_nodes
 from tests.ports import free_ports
 

@@ -17,7 +17,6 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.operations import networks, notices
 from hexhub.domain.sso import group_roles
-from hexhub.mail.text import render_email
 from hexhub.schema import (
     AcceptedAdvisory,
     AuditRecord,
@@ -28,6 +27,7 @@ from hexhub.schema import (
     Mail,
     StagedRelease,
 )
+from hexhub.services.mail.text import render_email
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.governed import private_and_public

@@ -18,8 +18,8 @@ from hexhub.domain.operations import signing_keys
 from hexhub.errors import Invalid, MemberTooOld
 from hexhub.formats.crypto import attestation, signing_key
 from hexhub.formats.repository import envelope
-from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import AuditRecord, Provenance, Release
+from hexhub.services.repositories.registry_key import RegistryKey
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.cli.commands import operated

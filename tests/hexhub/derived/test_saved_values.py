@@ -15,9 +15,9 @@ from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit
 from hexhub.formats.advisories import osv
-from hexhub.repositories.chunks import Chunk, Chunks
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.search.catalogue import PackageCatalog
+from hexhub.services.repositories.chunks import Chunk, Chunks
+from hexhub.services.search.catalogue import PackageCatalog
 from tests.hexhub import hubs
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
@@ -157,7 +157,7 @@ async def test_a_saved_catalog_equals_the_computed_one(
         await catalogue.save()
         found.append((catalogue.listed, catalogue.totals([PUBLIC])))
         if run == 0:  # the next one does without it
-            monkeypatch.delattr("hexhub.search.catalogue._summarize")
+            monkeypatch.delattr("hexhub.services.search.catalogue._summarize")
     assert found[0] == found[1]
     assert len(found[1][0]) == 2
 
@@ -176,7 +176,7 @@ async def test_saved_registry_lists_equal_the_computed_ones(
     after = await _chunks(hub.hub.store, path)
     assert before[PUBLIC, "elm"] == after[PUBLIC, "elm"]
     assert before[PUBLIC, "ash"] != after[PUBLIC, "ash"]
-    monkeypatch.delattr("hexhub.repositories.chunks.registry")  # no rows are read
+    monkeypatch.delattr("hexhub.services.repositories.chunks.registry")  # no rows are read
     assert await _chunks(hub.hub.store, path) == after
 
 

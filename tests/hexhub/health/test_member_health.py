@@ -16,8 +16,8 @@ from hexhub.node.background import health_probes
 from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.storage.ownership.fence import FENCE
 from tests.hexhub import hubs
-from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.packages import package
+from tests.hexhub.services.mail.servers import mail_server
 from tests.hexhub.storage.conftest import cluster as cluster
 from tests.support import hex_upstream, provider as providers
 from tests.support.polling import PATIENCE_S, eventually

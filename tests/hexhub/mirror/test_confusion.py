@@ -14,7 +14,7 @@ from hexhub.formats.repository import registry as wire
 from tests.hexhub.mirror.reservations import reserve_name
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import Requirement, package
-from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.services.repositories.merged_registry import read
 
 pytestmark = pytest.mark.extended
 

@@ -16,7 +16,7 @@ from hexhub.schema import FormerName, PublishingRules
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
-from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.services.repositories.merged_registry import read
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ from hexhub.domain.rules import upstream_names
 from tests.hexhub.mirror.reservations import reserve_name as reserve
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import package
-from tests.hexhub.repositories.mirror_rules import rule
+from tests.hexhub.services.repositories.mirror_rules import rule
 
 PATHS = [
     "/packages/pine",

@@ -18,7 +18,7 @@ from hexhub.mirror.operations import cache_export, prefetch
 from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
-from tests.hexhub.repositories.merged_registry import read
+from tests.hexhub.services.repositories.merged_registry import read
 from tests.hexhub.sites.api.approvers import admin, approver, require_approvals
 from tests.hexhub.sites.mcp.tool_calls import call_tool
 from tests.support.locks import mix_lock

@@ -10,7 +10,7 @@ import pytest
 
 from hexhub.domain.rules.known_package import State
 from hexhub.mirror.client.connection_slots import ConnectionSlots
-from hexhub.repositories import signing
+from hexhub.services.repositories import signing
 from tests.hexhub import hubs
 from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.mirrors import mirror_settings, mirroring

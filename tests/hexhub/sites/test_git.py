@@ -23,8 +23,8 @@ from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.formats.git import git_objects
 from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX
-from hexhub.repositories import git_remotes
 from hexhub.schema import Downloads, Release
+from hexhub.services.repositories import git_remotes
 from hexhub.tasks import usage_counters
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.formats.git.example_trees import FILES, RESERVED

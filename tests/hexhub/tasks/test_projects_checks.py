@@ -13,9 +13,9 @@ from hexhub.domain.projects import project_alerts, projects
 from hexhub.domain.projects.lock_findings import NO_ACCESS, CheckedRelease, Finding
 from hexhub.domain.rules import release_rules
 from hexhub.formats.advisories import osv
-from hexhub.mail import text
 from hexhub.runtime.task_runner import BatchFailed
 from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
+from hexhub.services.mail import text
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub

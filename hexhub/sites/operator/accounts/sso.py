@@ -21,8 +21,8 @@ from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.oidc.sso import ProviderSettings
 from hexhub.schema import GroupMapping
+from hexhub.services.oidc.sso_client import ProviderSettings
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec

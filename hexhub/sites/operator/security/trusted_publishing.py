@@ -6,8 +6,8 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.oidc.openid import IssuerUnavailable
 from hexhub.schema import Publisher
+from hexhub.services.oidc.openid import IssuerUnavailable
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec

@@ -16,8 +16,8 @@ from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.limits.failed_attempts import MAIL_OF_USER, RESET_OF_IP
 from hexhub.schema import Link, User
+from hexhub.services.limits.failed_attempts import MAIL_OF_USER, RESET_OF_IP
 
 GOOD_FOR = timedelta(hours=24)
 CONFIRM_FOR = timedelta(minutes=30)

@@ -8,8 +8,8 @@ from hexhub.domain.accounts import invitations
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import TooManyRequests
 from hexhub.http.call import Call
-from hexhub.limits.failed_attempts import MAIL_OF_USER
 from hexhub.schema import Invitation
+from hexhub.services.limits.failed_attempts import MAIL_OF_USER
 
 
 async def invite(

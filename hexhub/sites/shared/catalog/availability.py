@@ -16,12 +16,12 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.formats.packages.version import Version, is_stable
 from hexhub.hub import Hub
-from hexhub.repositories.blocked_releases import (
+from hexhub.schema import PUBLIC, Release
+from hexhub.services.repositories.blocked_releases import (
     DEPENDENCY_NOT_CACHED,
     UPSTREAM_PREFERRED,
 )
-from hexhub.schema import PUBLIC, Release
-from hexhub.search import PackageSummary
+from hexhub.services.search import PackageSummary
 from hexhub.sites.shared.catalog.visibility import VisiblePackage
 
 

@@ -15,7 +15,7 @@ from hexhub.errors import HubError
 from hexhub.formats.packages import tarball
 from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.runtime.task_runner import for_each
-from hexhub.search.query import stems
+from hexhub.services.search.query import stems
 from hexhub.storage.caches.replica_cache import bulk_reads
 
 if TYPE_CHECKING:

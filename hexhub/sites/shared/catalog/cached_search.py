@@ -8,8 +8,8 @@ from hexhub.derived import time_slices
 from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import TARBALLS, CachedPackage
 from hexhub.schema import PUBLIC
-from hexhub.search import Query, query as query_syntax
-from hexhub.search.names import NameQuery, fold
+from hexhub.services.search import Query, query as query_syntax
+from hexhub.services.search.names import NameQuery, fold
 from hexhub.sites.shared.catalog import cached_lists, cached_metadata
 from hexhub.sites.shared.catalog.cached_metadata import CachedMetadata
 

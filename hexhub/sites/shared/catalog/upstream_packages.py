@@ -17,8 +17,8 @@ from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http.call import Call
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import upstream_rows
-from hexhub.repositories.hosted import OFF_LOOP_RELEASES
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
+from hexhub.services.repositories.hosted import OFF_LOOP_RELEASES
 
 
 async def find(call: Call, name: str) -> tuple[Package, list[Release], KnownPackage]:

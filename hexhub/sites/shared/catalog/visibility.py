@@ -19,9 +19,9 @@ from hexhub.errors import NotFound
 from hexhub.formats.repository import registry as wire
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.repositories import SignedResource
-from hexhub.repositories.lock_check import LockCheck
 from hexhub.schema import PUBLIC, Package, Release
+from hexhub.services.repositories import SignedResource
+from hexhub.services.repositories.lock_check import LockCheck
 from hexhub.sites.shared.catalog import upstream_packages
 from hexhub.storage.unpacked import MAX_WAIT_S, Pack
 

@@ -9,7 +9,7 @@ from hexhub.derived.package_values import Name
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.http.call import Call
 from hexhub.schema import Package
-from hexhub.search import PackageSummary, PublishedRelease, Query, Results
+from hexhub.services.search import PackageSummary, PublishedRelease, Query, Results
 
 
 class VisibleLists:

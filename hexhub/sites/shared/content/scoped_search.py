@@ -18,8 +18,8 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
-from hexhub.search import Results
-from hexhub.search.scope import Scope, ScopedPackage
+from hexhub.services.search import Results
+from hexhub.services.search.scope import Scope, ScopedPackage
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls.docs_urls import DocsTarget

@@ -33,8 +33,8 @@ from hexhub.formats.dependencies.lockfile import ExternalDependency, Lock, Locke
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.repositories import lock_upstreams
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
+from hexhub.services.repositories import lock_upstreams
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.projects import projects_git
 from hexhub.sites.shared.projects.lock_reports import LockReport

@@ -25,9 +25,9 @@ from hexhub.formats.git import git_names
 from hexhub.formats.network import time_budgets
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.repositories import release_licenses
-from hexhub.repositories.lock_check import RegistryFacts
 from hexhub.schema import PUBLIC, ProjectLock
+from hexhub.services.repositories import release_licenses
+from hexhub.services.repositories.lock_check import RegistryFacts
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.projects import projects_locks
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hexhub.errors import Malformed
 from hexhub.formats.packages.version import Version
 from hexhub.schema import PUBLIC
-from hexhub.search import Hit
+from hexhub.services.search import Hit
 from hexhub.sites.shared.urls.url_quoting import quote_segment
 
 

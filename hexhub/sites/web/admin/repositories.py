@@ -15,7 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, Membership, Organization, Package, Quota
-from hexhub.search import Query
+from hexhub.services.search import Query
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.admin import pipeline, quotas, usage
 from hexhub.sites.web.common import form_errors, pages

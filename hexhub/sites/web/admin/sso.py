@@ -17,8 +17,8 @@ from hexhub.domain.sso import group_roles, groups_claim, identities, requirement
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.oidc.sso import ProviderSettings, SignInResult
 from hexhub.schema import Organization, User
+from hexhub.services.oidc.sso_client import ProviderSettings, SignInResult
 from hexhub.sites.shared.accounts import sso_requirement, sso_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages

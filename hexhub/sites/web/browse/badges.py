@@ -12,7 +12,7 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.search import PackageSummary
+from hexhub.services.search import PackageSummary
 from hexhub.sites.shared.catalog import visible_lists
 from hexhub.sites.web.browse import subscription_urls
 from hexhub.sites.web.common import pages

@@ -12,7 +12,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectLock
-from hexhub.search.scope import Scope
+from hexhub.services.search.scope import Scope
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import scoped_search
 from hexhub.sites.shared.projects import projects_json, projects_locks

@@ -14,7 +14,7 @@ from hexhub.formats.text.control_characters import for_markup
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.search import PublishedRelease
+from hexhub.services.search import PublishedRelease
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths

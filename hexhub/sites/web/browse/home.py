@@ -12,7 +12,7 @@ from hexhub.domain.accounts import users
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.search import PublishedRelease, Query
+from hexhub.services.search import PublishedRelease, Query
 from hexhub.sites.shared.catalog import availability, cached_lists
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages, pending_approvals

@@ -7,7 +7,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.search import Query
+from hexhub.services.search import Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages

@@ -15,9 +15,9 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.schema import PUBLIC
-from hexhub.search import PackageSummary, Query, spelling
-from hexhub.search.names import NameQuery
-from hexhub.search.query import FILTERS, split_filters, with_filters
+from hexhub.services.search import PackageSummary, Query, spelling
+from hexhub.services.search.names import NameQuery
+from hexhub.services.search.query import FILTERS, split_filters, with_filters
 from hexhub.sites.shared.catalog import availability, cached_lists, cached_metadata, cached_search
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths

@@ -22,7 +22,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.runtime.shielding import shield
 from hexhub.schema import PUBLIC
-from hexhub.search import PackageSummary, Query
+from hexhub.services.search import PackageSummary, Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from markupsafe import Markup
 
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides.manual_urls import moved_sections
 
 if TYPE_CHECKING:

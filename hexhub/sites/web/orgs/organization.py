@@ -21,7 +21,7 @@ from hexhub.formats.configuration import group_advice, key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
-from hexhub.search import Query
+from hexhub.services.search import Query
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages

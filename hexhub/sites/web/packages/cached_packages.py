@@ -9,8 +9,8 @@ from dataclasses import replace
 from hexhub.derived import time_slices
 from hexhub.errors import HubError
 from hexhub.hub import Hub
-from hexhub.search import Query
-from hexhub.search.names import NameQuery, fold
+from hexhub.services.search import Query
+from hexhub.services.search.names import NameQuery, fold
 from hexhub.sites.shared.catalog import cached_search
 from hexhub.sites.shared.catalog.cached_lists import hidden_among
 from hexhub.sites.shared.catalog.cached_search import CachedResults

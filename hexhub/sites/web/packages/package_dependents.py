@@ -11,7 +11,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Requirement
-from hexhub.search import PackageSummary, Query
+from hexhub.services.search import PackageSummary, Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.projects import projects_json
 

@@ -13,8 +13,8 @@ from hexhub.domain.auth import device_codes, oauth_clients
 from hexhub.errors import Invalid, NotFound, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.limits.failed_attempts import DEVICE_OF_IP, DEVICE_OF_USER
 from hexhub.schema import DeviceCode
+from hexhub.services.limits.failed_attempts import DEVICE_OF_IP, DEVICE_OF_USER
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

@@ -10,16 +10,16 @@ from hexhub.domain.accounts import sessions, sso_confirmation
 from hexhub.domain.sso import group_roles, identities, providers, scim
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.limits.failed_attempts import SIGN_IN
-from hexhub.oidc.openid import CLOCK_SKEW_MAX, BadToken, IssuerUnavailable
-from hexhub.oidc.sso import (
+from hexhub.schema import Identity
+from hexhub.services.limits.failed_attempts import SIGN_IN
+from hexhub.services.oidc.openid import CLOCK_SKEW_MAX, BadToken, IssuerUnavailable
+from hexhub.services.oidc.sso_client import (
     AuthorizationRequest,
     InvalidGrant,
     ProviderUser,
     SignInError,
     SignInResult,
 )
-from hexhub.schema import Identity
 from hexhub.sites.web.admin import sso as admin_sso
 from hexhub.sites.web.common import browser_sessions, pages
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, require_session

@@ -23,8 +23,8 @@ from hexhub.domain.sso import (
 from hexhub.errors import Errors, Forbidden, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.oidc.sso import ProviderSettings, ProviderUser
 from hexhub.schema import Identity
+from hexhub.services.oidc.sso_client import ProviderSettings, ProviderUser
 from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (

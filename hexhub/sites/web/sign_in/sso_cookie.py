@@ -21,8 +21,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.oidc.sso import AuthorizationRequest, ProviderUser
 from hexhub.schema import PendingSignUp
+from hexhub.services.oidc.sso_client import AuthorizationRequest, ProviderUser
 
 LIFETIME = timedelta(minutes=10)
 SIGN_UP = "pending sign-up"

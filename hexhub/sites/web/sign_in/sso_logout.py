@@ -18,9 +18,9 @@ from hexhub.errors import HubError, NotFound
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.oidc import openid
-from hexhub.oidc.openid import BadToken, Logout
 from hexhub.schema import Session, SpentToken
+from hexhub.services.oidc import openid
+from hexhub.services.oidc.openid import BadToken, Logout
 from hexhub.sites.web.common import pages
 
 

@@ -10,8 +10,8 @@ from hexhub.domain.accounts import emails, grant_kinds, offboarding, sessions, s
 from hexhub.domain.core import cluster_version, scim_token, settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
-from hexhub.mail.text import render_email
 from hexhub.schema import AuditRecord, Key, Link, Mail, Provenance, Setting, User, schema
+from hexhub.services.mail.text import render_email
 from tests.hexhub.packages import package
 from tests.hexhub.sites.scim.directory import running_directory
 

@@ -11,7 +11,6 @@ from hexhub.domain.core import mail_queue, objects
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, removals
 from hexhub.errors import Invalid, NotFound
-from hexhub.mail.text import render_email
 from hexhub.schema import (
     AuditRecord,
     ExpiredRelease,
@@ -22,6 +21,7 @@ from hexhub.schema import (
     Release,
     Removed,
 )
+from hexhub.services.mail.text import render_email
 from tests.hexhub.hubs import Person, Response, TestHub
 from tests.support.packages import tarball
 

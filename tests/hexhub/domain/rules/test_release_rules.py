@@ -10,8 +10,8 @@ from hexhub.domain.rules import evaluation, release_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.errors import Invalid
 from hexhub.formats.repository import registry as wire
-from hexhub.repositories.list_filter import remove_denied
 from hexhub.schema import Rule
+from hexhub.services.repositories.list_filter import remove_denied
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)
 YOUNG, OLD = timedelta(days=2), timedelta(days=200)

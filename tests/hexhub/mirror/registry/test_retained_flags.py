@@ -19,8 +19,8 @@ from hexhub.mirror.registry import legacy_flags
 from hexhub.schema import CachedFile, ReleaseFacts, ReleaseListing, RetainedFlags
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.formats.advisories.osv_records import advisory
-from tests.hexhub.repositories.merged_registry import read
-from tests.hexhub.repositories.mirror_rules import rule
+from tests.hexhub.services.repositories.merged_registry import read
+from tests.hexhub.services.repositories.mirror_rules import rule
 
 pytestmark = pytest.mark.extended
 

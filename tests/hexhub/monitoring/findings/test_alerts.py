@@ -9,13 +9,13 @@ from aiohttp.web import Response
 from hexhub.errors import NotFound
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.health.service_state import ServiceState
-from hexhub.mail.text import render_email
 from hexhub.monitoring.findings import conditions
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.node.background import problem_alerts
 from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
+from hexhub.services.mail.text import render_email
 from hexhub.sites.shared.membership.cluster_members import set_drained
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from tests.hexhub.mirror.release_checks import add_rules, open_world

@@ -20,8 +20,8 @@ from hexhub.runtime.task_runner import Task
 from hexhub.schema import FormerName
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.monitoring.findings.overview import entries, listed
+from tests.hexhub.services.mail.servers import mail_server
 from tests.hexhub.storage.maintenance import path_of, publish, run_task, unreadable
 from tests.support import provider as providers
 

@@ -14,9 +14,9 @@ from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.sites.shared.membership.cluster_members import set_drained, transfer
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.mirror.release_checks import open_world
 from tests.hexhub.node.unequal_members import three_members
+from tests.hexhub.services.mail.servers import mail_server
 from tests.hexhub.storage.maintenance import metric, publish
 from tests.support.polling import eventually
 

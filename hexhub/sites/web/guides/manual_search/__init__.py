@@ -13,7 +13,7 @@ from collections.abc import Container
 from concurrent.futures import ThreadPoolExecutor
 
 from hexhub.errors import Unavailable
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides import manual
 from hexhub.sites.web.guides.manual_search import vocabulary
 from hexhub.sites.web.guides.manual_search.ranking import Hit, Searcher

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 
 SETTINGS_PAGE = "reference/configuration"
 COMMANDS_PAGE = "reference/cli"

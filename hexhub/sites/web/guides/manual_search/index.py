@@ -8,7 +8,7 @@ import weakref
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 
 Phrase = tuple[str, ...]
 """Consecutive words, as `split_words` returns them."""

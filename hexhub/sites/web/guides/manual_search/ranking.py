@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
 from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches

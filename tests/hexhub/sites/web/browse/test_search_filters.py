@@ -6,7 +6,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 
-from hexhub.search.query import Query, with_filters
+from hexhub.services.search.query import Query, with_filters
 from tests.hexhub.browser import Browser
 from tests.support.packages import tarball
 

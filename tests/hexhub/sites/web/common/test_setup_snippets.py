@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.mail import text
+from hexhub.services.mail import text
 from hexhub.sites.web.common import setup_snippets
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.mail.template_values import VALUES
+from tests.hexhub.services.mail.template_values import VALUES
 from tests.support import setup_page
 
 URL = "https://hub.example"

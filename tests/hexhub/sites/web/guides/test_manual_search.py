@@ -13,7 +13,7 @@ import yaml
 
 from hexhub.config.settings import declared
 from hexhub.errors import Unavailable
-from hexhub.search.sources import Item
+from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides import manual, manual_search
 from hexhub.sites.web.guides.manual_search import vocabulary
 from hexhub.sites.web.guides.manual_search.index import Index, split_words

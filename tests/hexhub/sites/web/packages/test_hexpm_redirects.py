@@ -7,7 +7,7 @@ import pytest
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirror.release_checks import open_world
 from tests.hexhub.packages import package
-from tests.hexhub.search.searching import sign_up
+from tests.hexhub.services.search.searching import sign_up
 
 
 @pytest.fixture

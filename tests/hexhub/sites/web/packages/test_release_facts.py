@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from hexhub.domain.core import events
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
-from hexhub.mail import text
 from hexhub.schema import AuditRecord, Mail, Package, Release
+from hexhub.services.mail import text
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.approvers import approver, require_approvals
 

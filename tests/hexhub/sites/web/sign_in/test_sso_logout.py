@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from joserfc.jwk import RSAKey
 
-from hexhub.oidc.openid import LOGOUT
+from hexhub.services.oidc.openid import LOGOUT
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor

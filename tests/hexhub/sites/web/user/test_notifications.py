@@ -20,8 +20,8 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import TestHub
-from tests.hexhub.mail.servers import Mailbox, mail_server
 from tests.hexhub.packages import package
+from tests.hexhub.services.mail.servers import Mailbox, mail_server
 
 PASSWORD = "a good password"
 URL = "https://hub.example.com"

@@ -1,0 +1,1 @@
+"""The long-lived components of a node and their background work, by subject."""
