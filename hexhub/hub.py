@@ -48,6 +48,8 @@ from hexhub.schema import PUBLIC
 from hexhub.services.limits.failed_attempts import FailedAttempts
 from hexhub.services.limits.rate_limits import Limits
 from hexhub.services.mail import Sender
+from hexhub.services.object_copying.backlog import Backlogs
+from hexhub.services.object_copying.storage_migration import StorageMigration
 from hexhub.services.oidc.openid import Issuers
 from hexhub.services.oidc.sso_client import Provider
 from hexhub.services.repositories.filtered import FilteredRepositories
@@ -60,7 +62,6 @@ from hexhub.services.repositories.registry_key import RegistryKey
 from hexhub.services.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
-from hexhub.storage.copying.backlog import Backlogs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks.clock_skew import ClockSkew
@@ -68,7 +69,6 @@ from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
-from hexhub.tasks.storage_migration import StorageMigration
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.timings import Timings
 

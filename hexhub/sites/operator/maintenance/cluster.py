@@ -13,6 +13,7 @@ from hexhub.errors import Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.services.object_copying.backfill import Backlog
 from hexhub.sites.operator.framework.pipeline import (
     LOCAL,
     READ,
@@ -30,7 +31,6 @@ from hexhub.sites.shared.membership import (
     member_problems,
 )
 from hexhub.sites.shared.operations import task_status
-from hexhub.storage.copying.backfill import Backlog
 
 routes = Routes(operator_pipeline)
 

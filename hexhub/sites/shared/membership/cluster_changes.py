@@ -34,14 +34,14 @@ from hexhub.domain.operations.member_settings import Loosened, find_loosened
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
 from hexhub.health import membership
 from hexhub.hub import Hub
-from hexhub.sites.shared.membership import storage_sharing
-from hexhub.sites.shared.membership.cluster_objects import (
+from hexhub.services.object_copying.cluster_objects import (
     LostObject,
     ObjectCopy,
     References,
     describe_lost,
     list_fill,
 )
+from hexhub.sites.shared.membership import storage_sharing
 
 Action: TypeAlias = Literal["leave", "remove", "promote", "demote"]
 

@@ -11,14 +11,14 @@ from hexhub.errors import Unavailable
 from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
-from hexhub.sites.shared.membership import storage_sharing
-from hexhub.sites.shared.membership.cluster_objects import (
+from hexhub.services.object_copying.cluster_objects import (
     LostObject,
     ObjectCopy,
     References,
     describe_lost,
     list_fill,
 )
+from hexhub.sites.shared.membership import storage_sharing
 from hexhub.storage.backends import layers_of
 
 CATCH_UP_S = 1.0

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hexhub.errors import StateConflict
 from hexhub.hub import Hub
+from hexhub.services.object_copying.storage_sharing import MISMATCH, MemberStatus, Problem
 from hexhub.storage.backends import layers_of
 from hexhub.storage.bucket_comparison import FIRST_SCHEMA
 from hexhub.storage.peers.storage import PeerStorage
-from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
 
 
 def not_ready_reason(hub: Hub) -> str | None:

@@ -2,13 +2,13 @@
 
 import pytest
 
+from hexhub.services.object_copying import replica_objects
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
-from hexhub.tasks import replica_objects
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.object_io import put
 from tests.support.clock import ManualClock

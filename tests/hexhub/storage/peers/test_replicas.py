@@ -10,12 +10,12 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
-from hexhub.sites.shared.membership.cluster_objects import ObjectCopy
+from hexhub.services.object_copying import replica_objects
+from hexhub.services.object_copying.cluster_objects import ObjectCopy
 from hexhub.storage import open_referenced
 from hexhub.storage.backends import backend_of
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.peers import protocol
-from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
 from tests.hexhub.storage.maintenance import backdate
 from tests.hexhub.storage.peer_nodes import storage_nodes

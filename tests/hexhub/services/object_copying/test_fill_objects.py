@@ -13,10 +13,10 @@ from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.node.wiring import components
 from hexhub.schema import CachedFile
+from hexhub.services.object_copying import fill_objects
+from hexhub.services.object_copying.fill_objects import LOST_AFTER_S, FillObjects
 from hexhub.sites.shared.membership import cluster_changes, cluster_safety
 from hexhub.storage.disk import disk_reserve
-from hexhub.tasks import fill_objects
-from hexhub.tasks.fill_objects import LOST_AFTER_S, FillObjects
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage import clusters
 from tests.hexhub.storage.maintenance import (

@@ -1,0 +1,1 @@
+"""Tracks which members and storages need each object, and copies it there."""

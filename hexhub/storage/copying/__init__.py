@@ -1,1 +1,0 @@
-"""Copies of stored objects: backfill to this node, migrations, and verified reads for backups."""
