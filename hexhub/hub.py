@@ -31,6 +31,7 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.formats.network.ip_addresses import Network
+from hexhub.health.clock_skew import ClockSkew
 from hexhub.health.member_health import MemberHealth
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
@@ -45,6 +46,9 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
+from hexhub.services.garbage_collection.garbage_collection import GarbageCollector
+from hexhub.services.integrity.storage_integrity import StorageIntegrity
+from hexhub.services.jobs.jobs import Jobs
 from hexhub.services.limits.failed_attempts import FailedAttempts
 from hexhub.services.limits.rate_limits import Limits
 from hexhub.services.mail import Sender
@@ -60,16 +64,12 @@ from hexhub.services.repositories.lock_check import LockCheck
 from hexhub.services.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.services.repositories.registry_key import RegistryKey
 from hexhub.services.search import DocsSearch, PackageCatalog
+from hexhub.services.usage.download_history import DownloadRecorder
+from hexhub.services.usage.usage_counters import UsageCounters
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
-from hexhub.tasks.clock_skew import ClockSkew
-from hexhub.tasks.download_history import DownloadRecorder
-from hexhub.tasks.garbage_collection import GarbageCollector
-from hexhub.tasks.jobs import Jobs
-from hexhub.tasks.storage_integrity import StorageIntegrity
-from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.timings import Timings
 
 if TYPE_CHECKING:

@@ -14,7 +14,9 @@ from cluster import Transaction
 from hexhub import config, schema as s
 from hexhub.hub import Hub
 from hexhub.node import app
-from hexhub.tasks import audit_chain, download_totals, expired_rows
+from hexhub.services.integrity import audit_chain
+from hexhub.services.retention import expired_rows
+from hexhub.services.usage import download_totals
 from tests.support import aged_hub as aged
 
 SETTINGS = {"UPSTREAM_ENABLED": "false", "HEXHUB_LOG_LEVEL": "warning"}

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 from bench.support.nodes import BenchNode
 from hexhub.domain.core.audit import PER_PAGE
 from hexhub.runtime.local import control_socket
-from hexhub.tasks import download_totals
+from hexhub.services.usage import download_totals
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import EMPTY_ORG, LARGE_ORG, OLD_PACKAGE, POPULAR_PACKAGE
 

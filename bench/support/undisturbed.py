@@ -13,8 +13,8 @@ from hexhub import cli
 DELAYS = (
     "hexhub.node.background.saved_lists.FIRST_SAVE_S",
     "hexhub.node.background.storage_tasks.FIRST_SCRUB_S",
-    "hexhub.tasks.expiring_keys.FIRST_AFTER_S",
-    "hexhub.tasks.table_integrity.FIRST_S",
+    "hexhub.services.accounts.expiring_keys.FIRST_AFTER_S",
+    "hexhub.services.integrity.table_integrity.FIRST_S",
 )
 
 if __name__ == "__main__":

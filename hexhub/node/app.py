@@ -33,6 +33,7 @@ from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.health import membership
+from hexhub.health.clock_skew import ClockSkew
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import EMAIL, SSO
 from hexhub.http import disk_failures, forwarding, stale_permissions
@@ -81,6 +82,10 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
+from hexhub.services.accounts import pending_revocations
+from hexhub.services.garbage_collection.garbage_collection import GarbageCollector
+from hexhub.services.integrity.storage_integrity import StorageIntegrity
+from hexhub.services.jobs.jobs import Jobs
 from hexhub.services.limits.failed_attempts import FailedAttempts
 from hexhub.services.limits.rate_limits import Limits
 from hexhub.services.mail import Sender
@@ -92,6 +97,8 @@ from hexhub.services.repositories.hosted import HostedRegistry
 from hexhub.services.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.services.repositories.registry_key import RegistryKey
 from hexhub.services.search import DocsSearch, PackageCatalog
+from hexhub.services.usage.download_history import DownloadRecorder
+from hexhub.services.usage.usage_counters import UsageCounters
 from hexhub.sites import (
     api,
     client_setup,
@@ -111,13 +118,6 @@ from hexhub.storage.backends import backfill_target_of, layers_of
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
-from hexhub.tasks import pending_revocations
-from hexhub.tasks.clock_skew import ClockSkew
-from hexhub.tasks.download_history import DownloadRecorder
-from hexhub.tasks.garbage_collection import GarbageCollector
-from hexhub.tasks.jobs import Jobs
-from hexhub.tasks.storage_integrity import StorageIntegrity
-from hexhub.tasks.usage_counters import UsageCounters
 
 FORMED_EVERY_S = 0.2
 UNPACKING_THREADS = 2

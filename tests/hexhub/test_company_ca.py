@@ -22,7 +22,7 @@ from tests.hexhub.http import certificates
 from tests.hexhub.packages import package
 from tests.hexhub.services.mail import servers
 from tests.hexhub.services.mail.outbox import queue, waiting
-from tests.hexhub.tasks.webhook_delivery import added
+from tests.hexhub.services.webhook_delivery.webhook_delivery import added
 from tests.support.polling import eventually
 from tests.support.receiver import Receiver
 

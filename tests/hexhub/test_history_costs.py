@@ -27,7 +27,7 @@ from hexhub.schema import (
     Membership,
     Release,
 )
-from hexhub.tasks.projects_checks import ProjectChecks
+from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.row_reads import rows_read

@@ -36,8 +36,9 @@ from hexhub.formats.packages import tarball
 from hexhub.http import otp
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import for_each
+from hexhub.services.integrity import audit_chain
+from hexhub.services.usage import download_totals
 from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
-from hexhub.tasks import audit_chain, download_totals
 from tests.support import packages
 from tests.support.locks import mix_lock
 

@@ -8,9 +8,9 @@ import pytest
 from hexhub.clock import utc_now
 from hexhub.errors import NotFound
 from hexhub.node.wiring import components
+from hexhub.services.integrity.storage_integrity import IntegrityReport
 from hexhub.storage import Storage
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
-from hexhub.tasks.storage_integrity import IntegrityReport
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package
 

@@ -1,7 +1,7 @@
 """Revokes any number of an owner's keys and tokens in one small transaction.
 
 A few rows are rewritten immediately. Otherwise the transaction stores a `Revocation`, which
-`effective_credentials` enforces until `tasks/pending_revocations.py` has rewritten the rows.
+`effective_credentials` enforces until `services/accounts/pending_revocations.py` has rewritten the rows.
 
 A `Revocation` has the owner's next generation, and each credential records the generation at which
 it was issued. A session's tokens are never rewritten, because they are invalid without the session.

@@ -5,7 +5,7 @@ so every change of a daily row must go through this module. Releases before 0.4.
 totals, and none is stored while one of them is a member.
 
 A total covers the days before yesterday, and readers add the later rows. A change of a covered day
-deletes the total, and `tasks/download_totals.py` rebuilds it, so a move or removal needs no
+deletes the total, and `services/usage/download_totals.py` rebuilds it, so a move or removal needs no
 particular order.
 """
 

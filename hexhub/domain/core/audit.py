@@ -2,7 +2,7 @@
 
 Each record includes the hash of the previous one, so tampering is detectable. Computing that hash
 in the writing transaction would make all changes conflict on the end of the chain. Records are
-therefore written unsealed, and the leader (`tasks/audit_chain.py`) numbers and hashes them about
+therefore written unsealed, and the leader (`services/integrity/audit_chain.py`) numbers and hashes them about
 once a second. Sealing reads only rows that no other transaction modifies, so it never conflicts.
 Until then, only the Raft log protects a record.
 

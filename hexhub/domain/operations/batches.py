@@ -2,7 +2,7 @@
 
 The transaction that validates a request also runs its first batch. An operation that fits there
 stores nothing. Any other gets a `PendingOperation` row and a job. Each later batch reads and
-rewrites that row, so any node may run it, and none is applied twice (`tasks/operations.py`).
+rewrites that row, so any node may run it, and none is applied twice (`services/jobs/operations.py`).
 
 An `Operation` is a small state and a function that advances it. Locks are separate rows, so that
 checking one does not conflict with each batch. A 0.3.0 member ignores locks, so a move never

@@ -25,30 +25,24 @@ from hexhub.node.background.outage_alerts import OutageAlerts
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.runtime import allocator
 from hexhub.runtime.task_runner import Task
-from hexhub.services.limits.rate_limit_sync import LimitExchange
-from hexhub.sites.shared.configuration import hub_config
-from hexhub.sites.shared.membership import cluster_join_audit
-from hexhub.tasks import (
-    audit_chain,
-    cache_cleanup,
-    download_history_cleanup,
-    download_totals,
-    expired_rows,
+from hexhub.services.accounts import (
     expiring_keys,
     key_backfill,
     missing_administrators,
     pending_revocations,
-    replaced_archives,
-    retention,
-    sso_blocks,
-    sso_group_roles,
-    sso_reminders,
-    table_integrity,
 )
-from hexhub.tasks.advisory_feed import AdvisoryFeed
-from hexhub.tasks.projects_checks import ProjectChecks
-from hexhub.tasks.removed_objects import Eraser
-from hexhub.tasks.webhooks_sender import WebhookSender
+from hexhub.services.garbage_collection import cache_cleanup, replaced_archives
+from hexhub.services.garbage_collection.removed_objects import Eraser
+from hexhub.services.integrity import audit_chain, table_integrity
+from hexhub.services.limits.rate_limit_sync import LimitExchange
+from hexhub.services.retention import expired_rows, retention
+from hexhub.services.security_checks.advisory_feed import AdvisoryFeed
+from hexhub.services.security_checks.projects_checks import ProjectChecks
+from hexhub.services.sso import sso_blocks, sso_group_roles, sso_reminders
+from hexhub.services.usage import download_history_cleanup, download_totals
+from hexhub.services.webhook_delivery.webhooks_sender import WebhookSender
+from hexhub.sites.shared.configuration import hub_config
+from hexhub.sites.shared.membership import cluster_join_audit
 
 RELEASE_EVERY_S = 60.0
 

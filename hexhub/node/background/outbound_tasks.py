@@ -14,7 +14,7 @@ from hexhub.health.reports import EMAIL, SSO, UPSTREAM
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import LocalValue
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 
 Values = Mapping[str, LocalValue]
 

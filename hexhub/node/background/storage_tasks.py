@@ -10,11 +10,12 @@ from functools import partial
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
+from hexhub.services.garbage_collection import garbage_collection
+from hexhub.services.integrity import storage_integrity
 from hexhub.services.object_copying import replica_objects
 from hexhub.services.object_copying.fill_objects import FillObjects
 from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.storage.caches import replica_cache
-from hexhub.tasks import garbage_collection, storage_integrity
 
 PROBE_INTERVAL_S = 3.0
 REPAIR_INTERVAL_S = 300.0

@@ -29,10 +29,10 @@ from hexhub.domain.sso.scim import Outdated
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.schema import ScimGroup, ScimUser
+from hexhub.services.sso import sso_rechecks
 from hexhub.sites.scim import resources
 from hexhub.sites.scim.resources import Group, User
 from hexhub.sites.scim.worker_request import WorkerRequest
-from hexhub.tasks import sso_rechecks
 
 T = TypeVar("T")
 P = ParamSpec("P")

@@ -17,7 +17,7 @@ from hexhub.domain.operations import backups
 from hexhub.node import app
 from hexhub.node.background import health_probes
 from hexhub.runtime.outbound.http_client import Client
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 from tests.support.members import PATIENT, MemberNode
 
 FORBIDDEN = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"

@@ -15,7 +15,7 @@ import pytest
 
 from hexhub.domain.accounts import organizations
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.tasks import sso_blocks
+from hexhub.services.sso import sso_blocks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.config_files import write_config

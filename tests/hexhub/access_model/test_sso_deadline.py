@@ -14,7 +14,7 @@ import pytest
 
 from hexhub.domain.accounts import organizations, users
 from hexhub.domain.sso import requirement
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package

@@ -39,7 +39,7 @@ from hexhub.domain.lifecycle import access_review, accounts, package_moves, remo
 from hexhub.domain.sso import group_roles, identities, scim
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import HubError
-from hexhub.tasks import pending_revocations
+from hexhub.services.accounts import pending_revocations
 from tests.hexhub import hubs, packages
 from tests.hexhub.access_model.model import (
     ORG,

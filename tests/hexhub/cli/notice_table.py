@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hexhub.domain.core.change_notices import NoticeKind as Kind
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.schema import Identity, Release, User
-from hexhub.tasks import sso_group_roles
+from hexhub.services.sso import sso_group_roles
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.notice_interfaces import PASSWORD

@@ -18,11 +18,11 @@ from hexhub.cli.diagnostics import checks_local, checks_network
 from hexhub.cli.framework.node import Options
 from hexhub.config import Config
 from hexhub.formats.crypto import signing_key
+from hexhub.health.clock_skew import ClockSkew
 from hexhub.monitoring.findings import cluster
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.node.wiring.check_inputs import CheckInputs
 from hexhub.storage.s3 import retries
-from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.doctor_settings import settings
 from tests.hexhub.cli.stubs import StubTransport

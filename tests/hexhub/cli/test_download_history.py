@@ -3,7 +3,7 @@
 import json
 
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.tasks.download_events import events
+from tests.hexhub.services.usage.download_events import events
 
 
 async def test_every_format_has_all_pages_and_states_its_limits(tmp_path, transport):

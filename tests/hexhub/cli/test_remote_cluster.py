@@ -26,13 +26,13 @@ from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.http import forwarding
 from hexhub.schema import AuditRecord, Job
+from hexhub.services.jobs import jobs as job_runner
 from hexhub.sites import operator
 from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
 from hexhub.sites.shared.membership import cluster_members
-from hexhub.tasks import jobs as job_runner
 from scripts import route_index
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub

@@ -13,7 +13,7 @@ from hexhub.domain.core import encryption
 from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import secret_rotation
 from hexhub.schema import Hook, Identity, TwoFactor
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 

@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import identities
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.schema import ScimUser
-from hexhub.tasks import sso_group_roles
+from hexhub.services.sso import sso_group_roles
 from tests.hexhub.cli.commands import operated
 from tests.support import provider as providers
 

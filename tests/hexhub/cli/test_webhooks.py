@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.tasks.webhook_delivery import sending
+from tests.hexhub.services.webhook_delivery.webhook_delivery import sending
 from tests.support.receiver import receiver
 
 

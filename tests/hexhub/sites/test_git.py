@@ -24,9 +24,9 @@ from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.formats.git import git_objects
 from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX
 from hexhub.schema import Downloads, Release
+from hexhub.services.garbage_collection.removed_objects import Eraser
 from hexhub.services.repositories import git_remotes
-from hexhub.tasks import usage_counters
-from hexhub.tasks.removed_objects import Eraser
+from hexhub.services.usage import usage_counters
 from tests.hexhub.formats.git.example_trees import FILES, RESERVED
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.sites.git_remotes import (

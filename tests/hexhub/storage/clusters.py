@@ -16,7 +16,7 @@ from hexhub import config
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app
-from hexhub.tasks.removed_objects import Eraser
+from hexhub.services.garbage_collection.removed_objects import Eraser
 from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, quiet_log
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets

@@ -9,9 +9,9 @@ import pytest
 from hexhub.domain.operations import complete_mirror
 from hexhub.formats.repository import envelope, registry
 from hexhub.schema import CachedFile, Release
+from hexhub.services.garbage_collection.garbage_collection import GarbageCollector, Plan
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from hexhub.storage.s3.storage import S3Storage
-from hexhub.tasks.garbage_collection import GarbageCollector, Plan
 from hexhub.timings import Timings
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import operated

@@ -14,9 +14,9 @@ from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.node.background import storage_tasks
 from hexhub.runtime.task_runner import Task
+from hexhub.services.integrity import storage_integrity
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.s3 import retries, storage as s3
-from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package

@@ -32,12 +32,12 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import Key, KeyUse, Organization, User
+from hexhub.services.accounts import missing_administrators
 from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.accounts import account_emails, key_warnings
-from hexhub.tasks import missing_administrators
 
 routes = Routes(operator_pipeline)
 

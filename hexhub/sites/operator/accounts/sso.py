@@ -23,12 +23,8 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import GroupMapping
 from hexhub.services.oidc.sso_client import ProviderSettings
-from hexhub.sites.operator.framework.paging import list_page
-from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.accounts import sso_requirement, sso_status
-from hexhub.tasks import sso_blocks
-from hexhub.tasks.sso_group_roles import (
+from hexhub.services.sso import sso_blocks
+from hexhub.services.sso.sso_group_roles import (
     BATCH_SIZE,
     NEXT,
     apply_move,
@@ -36,6 +32,10 @@ from hexhub.tasks.sso_group_roles import (
     apply_to_all,
     register_issuers,
 )
+from hexhub.sites.operator.framework.paging import list_page
+from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.framework.specs import Spec
+from hexhub.sites.shared.accounts import sso_requirement, sso_status
 
 routes = Routes(operator_pipeline)
 

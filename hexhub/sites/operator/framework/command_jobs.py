@@ -20,10 +20,10 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.schema import Job
+from hexhub.services.jobs.jobs import Progress
 from hexhub.sites.operator.framework.jobs import describe_job, show_job
 from hexhub.sites.operator.framework.pipeline import READ, operator_origin
 from hexhub.sites.operator.framework.specs import json_response, spec_of
-from hexhub.tasks.jobs import Progress
 
 
 def request_key(call: Call) -> str:

@@ -11,9 +11,9 @@ from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.services.integrity import audit_chain
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.tasks import audit_chain
 
 routes = Routes(operator_pipeline)
 

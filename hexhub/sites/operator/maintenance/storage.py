@@ -18,6 +18,8 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
+from hexhub.services.garbage_collection.garbage_collection import GRACE_S
+from hexhub.services.integrity.storage_integrity import IntegrityReport
 from hexhub.services.object_copying.storage_migration import Status, StorageMigration
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
@@ -32,8 +34,6 @@ from hexhub.storage.backends import (
 from hexhub.storage.disk.disk_reserve import DiskReserve, caching_on_request
 from hexhub.storage.ownership import location_state
 from hexhub.storage.ownership.rule import require_claimable
-from hexhub.tasks.garbage_collection import GRACE_S
-from hexhub.tasks.storage_integrity import IntegrityReport
 
 GRACE_MIN_S = 3600
 GRACE_MAX_S = 50 * 365 * 24 * 3600

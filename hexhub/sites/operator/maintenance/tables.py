@@ -9,9 +9,9 @@ from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
+from hexhub.services.integrity import table_integrity
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
-from hexhub.tasks import table_integrity
 
 routes = Routes(operator_pipeline)
 

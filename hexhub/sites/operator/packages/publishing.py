@@ -10,13 +10,13 @@ from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package, Release
+from hexhub.services.security_checks.secret_scans import rescan_job
 from hexhub.sites.operator.framework.command_jobs import request_key
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.shared.releases.publishing import approve_release, change_rules
-from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(operator_pipeline)
 

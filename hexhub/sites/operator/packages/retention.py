@@ -11,10 +11,10 @@ from hexhub.domain.lifecycle import retention
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
+from hexhub.services.retention import retention as retention_task
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec, json_response
 from hexhub.sites.shared.releases.retention import put_policy
-from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)
 

@@ -33,9 +33,9 @@ from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
+from hexhub.services.sso import sso_group_roles
 from hexhub.sites.shared.configuration import apply_warnings, name_changes
 from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
-from hexhub.tasks import sso_group_roles
 
 Precondition = Callable[[Transaction], object]
 RESERVED_NAME = "reserved name"
@@ -201,7 +201,7 @@ class _Request:
 async def resume(hub: Hub, *, at_start: bool = False) -> None:
     """Take over a stalled apply of an earlier release. At startup, also finish one of this release.
 
-    At other times, `tasks/operations.py` does the latter.
+    At other times, `services/jobs/operations.py` does the latter.
     """
     try:
         await _take_over(hub, at_start=at_start)

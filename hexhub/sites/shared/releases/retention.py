@@ -6,7 +6,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.lifecycle import retention
 from hexhub.http import parameters
 from hexhub.http.call import Call
-from hexhub.tasks import retention as retention_task
+from hexhub.services.retention import retention as retention_task
 
 CONTROL_FIELDS = ("_format", "_method", *parameters.DRY_RUN)
 """Body fields that are not part of the policy."""

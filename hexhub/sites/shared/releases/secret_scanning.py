@@ -16,8 +16,8 @@ from hexhub.errors import Invalid
 from hexhub.hub import Hub
 from hexhub.sandbox.secret_scan.scanner import Pieces, ScanResult
 from hexhub.schema import SecretScan
+from hexhub.services.security_checks.secret_scans import with_live_keys, with_result
 from hexhub.storage import Spooled
-from hexhub.tasks.secret_scans import with_live_keys, with_result
 
 PIECE = 256 << 10
 

@@ -20,12 +20,12 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import describe
+from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import backup_forwarding, jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
 from hexhub.storage.ownership import location_state
 from hexhub.storage.spool import file_chunks
-from hexhub.tasks.jobs import Progress, Work
 
 LISTED_MAX = 50
 COMPRESSION_RATIO = 3

@@ -21,10 +21,10 @@ from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import DOCS, TARBALLS, Counts
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
+from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import jobs, pipeline
 from hexhub.sites.web.common import lockouts, pages
 from hexhub.sites.web.common.formatting import pluralize
-from hexhub.tasks.jobs import Progress, Work
 
 routes = Routes(pipeline.administration)
 

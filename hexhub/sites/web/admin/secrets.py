@@ -9,8 +9,8 @@ from hexhub.domain.publishing import secret_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release
+from hexhub.services.security_checks.secret_scans import rescan_job
 from hexhub.sites.web.admin import jobs, pipeline
-from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(pipeline.administration)
 

@@ -19,13 +19,13 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, User
 from hexhub.services.oidc.sso_client import ProviderSettings, SignInResult
+from hexhub.services.sso import sso_blocks
+from hexhub.services.sso.sso_group_roles import apply_removal, apply_to_all
 from hexhub.sites.shared.accounts import sso_requirement, sso_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize
-from hexhub.tasks import sso_blocks
-from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
 
 routes = Routes(pipeline.administration)
 

@@ -11,9 +11,9 @@ from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
+from hexhub.services.retention import retention as retention_task
 from hexhub.sites.web.common import form_errors
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.tasks import retention as retention_task
 
 ONLY = (("prerelease", "Pre-releases only, such as 1.2.0-dev.7"), ("all", "All releases"))
 RESTORABLE_SHOWN = 200

@@ -20,6 +20,7 @@ from hexhub.services.oidc.sso_client import (
     SignInError,
     SignInResult,
 )
+from hexhub.services.sso import sso_group_roles, sso_rechecks
 from hexhub.sites.web.admin import sso as admin_sso
 from hexhub.sites.web.common import browser_sessions, pages
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, require_session
@@ -34,7 +35,6 @@ from hexhub.sites.web.sign_in.sso_accounts import (
     store_refresh_token,
 )
 from hexhub.sites.web.sign_in.sso_cookie import PendingSignIn
-from hexhub.tasks import sso_group_roles, sso_rechecks
 
 routes = Routes(form_pipeline)
 

@@ -25,6 +25,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Identity
 from hexhub.services.oidc.sso_client import ProviderSettings, ProviderUser
+from hexhub.services.sso import sso_group_roles, sso_rechecks
 from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
@@ -37,7 +38,6 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 from hexhub.sites.web.sign_in import login, sso_cookie
 from hexhub.sites.web.sign_in.sso_cookie import UnlinkedIdentity
-from hexhub.tasks import sso_group_roles, sso_rechecks
 
 routes = Routes(form_pipeline)
 

@@ -23,7 +23,7 @@ from hexhub.schema import (
     Session,
     Token,
 )
-from hexhub.tasks import pending_revocations
+from hexhub.services.accounts import pending_revocations
 from tests.hexhub import hubs
 from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.busy_accounts import record_sizes, store_copies, stored_key, stored_rows

@@ -21,7 +21,7 @@ from hexhub.schema import (
     Session,
     Token,
 )
-from hexhub.tasks import expired_rows
+from hexhub.services.retention import expired_rows
 from tests.hexhub.grants import approve, authorize_device, bearer, device, poll, refresh
 from tests.hexhub.hubs import Person, TestHub
 

@@ -13,7 +13,7 @@ from hexhub.domain.core import budget
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
 from hexhub.schema import PUBLIC, Downloads, DownloadTotal, Release
-from hexhub.tasks import download_totals
+from hexhub.services.usage import download_totals
 from tests.hexhub.packages import package
 from tests.hexhub.row_reads import rows_read
 

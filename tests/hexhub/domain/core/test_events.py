@@ -12,7 +12,7 @@ import hexhub
 from hexhub.domain.core import events
 from hexhub.formats.network import webhooks_chat
 from hexhub.schema import AuditRecord
-from hexhub.tasks import webhooks_payloads
+from hexhub.services.webhook_delivery import webhooks_payloads
 from tests.hexhub.documented_events import PAGE, examples
 
 WORDS = {kind.partition(".")[0] for kind in events.KINDS}

@@ -21,9 +21,9 @@ from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
 from hexhub.formats.repository import registry
-from hexhub.tasks import operations
-from hexhub.tasks.projects_checks import ProjectChecks
-from hexhub.tasks.removed_objects import Eraser
+from hexhub.services.garbage_collection.removed_objects import Eraser
+from hexhub.services.jobs import operations
+from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub import hubs
 from tests.hexhub.backup.archives import backup, restore_backup
 from tests.hexhub.browser import Browser

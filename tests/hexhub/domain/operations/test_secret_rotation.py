@@ -18,7 +18,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed
 from hexhub.schema import Hook, TwoFactor
 from tests.hexhub.hubs import TestHub
-from tests.hexhub.tasks.webhook_delivery import SECRET, added
+from tests.hexhub.services.webhook_delivery.webhook_delivery import SECRET, added
 from tests.support.receiver import Receiver
 
 pytestmark = pytest.mark.extended

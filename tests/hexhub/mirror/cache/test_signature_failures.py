@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.response_info import FAILURE_HEADER
-from hexhub.tasks.projects_checks import ProjectChecks
+from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
 from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses

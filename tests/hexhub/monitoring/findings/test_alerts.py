@@ -15,9 +15,9 @@ from hexhub.node.background import problem_alerts
 from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
+from hexhub.services.integrity.storage_integrity import StorageIntegrity
 from hexhub.services.mail.text import render_email
 from hexhub.sites.shared.membership.cluster_members import set_drained
-from hexhub.tasks.storage_integrity import StorageIntegrity
 from tests.hexhub.mirror.release_checks import add_rules, open_world
 from tests.hexhub.packages import package
 from tests.support.polling import eventually

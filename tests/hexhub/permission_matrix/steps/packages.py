@@ -4,7 +4,7 @@ from datetime import timedelta
 from hashlib import sha256
 
 from hexhub import schema
-from hexhub.tasks import retention
+from hexhub.services.retention import retention
 from tests.hexhub import grants
 from tests.hexhub.packages import docs, package
 from tests.hexhub.permission_matrix.callers import PASSWORD, Caller

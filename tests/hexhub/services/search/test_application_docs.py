@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.tasks import replaced_archives
+from hexhub.services.garbage_collection import replaced_archives
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.mcp.tool_calls import call_tool

@@ -11,7 +11,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import StagedResult
-from hexhub.tasks import expired_rows
+from hexhub.services.retention import expired_rows
 from tests.hexhub import grants, hubs
 from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import ERLANG, Person

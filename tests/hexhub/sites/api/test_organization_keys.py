@@ -17,7 +17,7 @@ from hexhub.domain.auth import keys
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.node import startup_message
 from hexhub.schema import AuditRecord, Key, Mail
-from hexhub.tasks import key_backfill
+from hexhub.services.accounts import key_backfill
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.grants import bearer, exchange
 from tests.hexhub.hubs import Person, TestHub

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from hexhub.sandbox.secret_scan.scanner import ScanResult
-from hexhub.tasks.secret_scans import LIVE_KEY
+from hexhub.services.security_checks.secret_scans import LIVE_KEY
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.sites.api.example_secrets import PASSWORD, WITH_SECRET

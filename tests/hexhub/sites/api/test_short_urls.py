@@ -9,7 +9,7 @@ import pytest
 
 from hexhub.domain.catalog import short_urls
 from hexhub.domain.core import budget
-from hexhub.tasks import expired_rows
+from hexhub.services.retention import expired_rows
 from tests.hexhub.hubs import TestHub
 
 LONG = "https://hex.pm/diffs?diffs[]=acorn:1.0.0:1.1.0&diffs[]=oak:1.0.0:2.0.0"

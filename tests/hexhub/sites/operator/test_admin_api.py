@@ -9,10 +9,10 @@ import pytest
 
 from hexhub.domain.auth import job_keys
 from hexhub.schema import AuditRecord, Owner, Publisher
+from hexhub.services.webhook_delivery.webhooks_payloads import summarize
 from hexhub.sites import operator
 from hexhub.sites.operator.framework.pipeline import LOCAL, READ
 from hexhub.sites.operator.framework.specs import spec_of
-from hexhub.tasks.webhooks_payloads import summarize
 from tests.hexhub import grants, hubs
 from tests.hexhub.packages import docs, package
 from tests.support.polling import eventually

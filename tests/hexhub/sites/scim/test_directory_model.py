@@ -11,7 +11,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, providers
 from hexhub.schema import Mail, User
-from hexhub.tasks import sso_group_roles, sso_rechecks
+from hexhub.services.sso import sso_group_roles, sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
 from tests.hexhub.sites.scim.directory import USER, running_directory

@@ -8,7 +8,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import AuditRecord, Identity, User
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 from tests.hexhub.sites.scim.directory import running_directory
 
 CLAIMED = ["staff", "platform", "unpushed"]

@@ -12,8 +12,8 @@ from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser, User
+from hexhub.services.sso import sso_group_roles
 from hexhub.sites.shared.accounts import sso_status
-from hexhub.tasks import sso_group_roles
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.hexhub.sites.scim.directory import PASSWORD, running_directory

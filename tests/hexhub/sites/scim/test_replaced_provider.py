@@ -7,7 +7,7 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import ScimMember, User, UserGroups
-from hexhub.tasks import sso_rechecks
+from hexhub.services.sso import sso_rechecks
 from tests.hexhub.cli.commands import RemoteNode
 from tests.hexhub.sites.scim.directory import GROUP, running_directory
 from tests.support.provider import providing

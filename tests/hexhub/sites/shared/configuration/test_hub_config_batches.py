@@ -35,9 +35,9 @@ from hexhub.schema import (
     SetUpPart,
     User,
 )
+from hexhub.services.jobs.operations import Operations
 from hexhub.sites.shared.configuration import hub_config as applying
 from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
-from hexhub.tasks.operations import Operations
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.row_reads import rows_read

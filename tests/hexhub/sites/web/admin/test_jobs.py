@@ -21,7 +21,7 @@ from hexhub.errors import StateConflict, StorageFull
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import AuditRecord, CachedFile, Job, User
-from hexhub.tasks.jobs import Progress
+from hexhub.services.jobs.jobs import Progress
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.mirrors import Pair

@@ -7,7 +7,7 @@ import pytest
 from hexhub.schema import Delivery, Hook
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import TestHub
-from tests.hexhub.tasks.webhook_delivery import sending
+from tests.hexhub.services.webhook_delivery.webhook_delivery import sending
 from tests.support.polling import eventually
 from tests.support.receiver import receiver
 

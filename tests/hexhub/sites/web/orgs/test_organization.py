@@ -13,7 +13,7 @@ from hexhub.schema import Policy, PolicyOverride, PolicyRules
 from hexhub.sites import web
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.tasks.webhook_delivery import added
+from tests.hexhub.services.webhook_delivery.webhook_delivery import added
 from tests.support.packages import tarball
 from tests.support.receiver import Receiver
 

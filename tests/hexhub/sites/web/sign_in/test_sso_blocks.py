@@ -12,7 +12,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.monitoring.findings.access import check_administrators
 from hexhub.schema import Publisher, Setting, SsoBlock
-from hexhub.tasks import sso_blocks, sso_rechecks
+from hexhub.services.sso import sso_blocks, sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package

@@ -14,7 +14,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, identities
 from hexhub.domain.sso.group_roles import SCIM
 from hexhub.schema import Identity
-from hexhub.tasks import sso_group_roles, sso_rechecks
+from hexhub.services.sso import sso_group_roles, sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers

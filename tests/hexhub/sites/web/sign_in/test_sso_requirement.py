@@ -12,7 +12,7 @@ from hexhub.domain.sso import identities, rechecks
 from hexhub.errors import Invalid
 from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import Mail
-from hexhub.tasks import sso_rechecks, sso_reminders
+from hexhub.services.sso import sso_rechecks, sso_reminders
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.config_files import write_config

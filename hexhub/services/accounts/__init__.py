@@ -1,0 +1,1 @@
+"""Background work on accounts and keys: reminders, revocations and missing administrators."""

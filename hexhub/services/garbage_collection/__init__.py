@@ -1,0 +1,1 @@
+"""Deletes the objects that no row references, from storage and from caches."""

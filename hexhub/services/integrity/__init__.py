@@ -1,0 +1,1 @@
+"""Verifies the objects, the tables and the audit log."""

@@ -1,0 +1,1 @@
+"""Runs operators' jobs and batched operations."""

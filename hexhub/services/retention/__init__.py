@@ -1,0 +1,1 @@
+"""Deletes expired releases and rows."""

@@ -1,0 +1,1 @@
+"""Imports advisories, rechecks projects and rescans releases for secrets."""

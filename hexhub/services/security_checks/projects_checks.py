@@ -1,0 +1,277 @@
+"""Rechecks project lock files after relevant changes, and all of them daily.
+
+Only the leader runs checks. Followers buffer recent changes, so that a new leader can send the
+alerts that its predecessor missed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from functools import cache
+from typing import TYPE_CHECKING, Protocol
+
+from cluster import Change, Record, View
+from hexhub.clock import Clock
+from hexhub.derived import table_scans
+from hexhub.domain.catalog import advisories
+from hexhub.domain.operations import cached_files
+from hexhub.domain.projects import project_alerts, projects
+from hexhub.runtime.task_runner import Batch, Task
+from hexhub.schema import (
+    PUBLIC,
+    AcceptedAdvisory,
+    Advisory,
+    CachedFile,
+    Membership,
+    ProjectFindings,
+    ProjectLock,
+    Release,
+    ReleaseFacts,
+    Rule,
+    UpstreamRemoval,
+)
+from hexhub.services.jobs import operations
+
+if TYPE_CHECKING:
+    from cluster import Node
+    from hexhub.domain.projects.lock_findings import CheckedRelease
+    from hexhub.formats.dependencies.lockfile import LockedRelease
+
+LOOK_EVERY_S = 5.0
+SETTLE_S = 2.0
+"""Debounce interval, so that an import results in one email."""
+REMEMBER_S = 600.0
+HOURLY_S = 3600.0
+BATCH_SIZE = 20
+CONCERN = frozenset(
+    {AcceptedAdvisory, Advisory, Release, Rule, CachedFile, ReleaseFacts, UpstreamRemoval}
+)
+ENTRY = "packages/"
+"""Path prefix of registry entries in the mirror cache."""
+CHECK_EVERY = timedelta(days=1)
+
+LockKey = tuple[str, str, str]
+RowKey = tuple[type[Record], tuple[str, ...]]
+
+
+class LockChecker(Protocol):
+    """Finds problems in locked releases. Implemented in `services/repositories/lock_check.py`."""
+
+    async def check(
+        self,
+        releases: Sequence[LockedRelease],
+        may_see: Callable[[str], bool],
+        organization: str,
+        project: str,
+    ) -> list[CheckedRelease]:
+        """Return each release with its findings, applying the project's accepted advisories."""
+
+
+class ProjectChecks:
+    def __init__(
+        self,
+        node: Node,
+        check: Callable[[], LockChecker],
+        clock: Clock,
+        uncheckable_files: Callable[[], set[str]] = set,
+    ) -> None:
+        self._find_uncheckable = uncheckable_files
+        self._uncheckable: set[str] = set()
+        self._node = node
+        self._store = node.store
+        self._check = check
+        self._clock = clock
+        self._changes: dict[RowKey, float] = {}
+        """Rows that have changed, and when."""
+        self._pending: dict[LockKey, None] = {}
+        """Branches that are affected by a change and not yet checked successfully."""
+        self._checking = asyncio.Lock()
+        self._wake = asyncio.Event()
+
+    def tasks(self) -> Iterator[Task]:
+        """Return the tasks that recheck projects on change and daily, and delete stale branches."""
+        # Followers run this task too: they collect changes in case they become the leader.
+        yield Task(
+            "project_checks",
+            self._process_changes,
+            LOOK_EVERY_S,
+            wake=self._wake,
+            debounce_s=SETTLE_S,
+            on_copy=False,
+            wait_until_ready=lambda: operations.wait_while_advancing(self._store, self._clock),
+            resources=self._subscribed,
+        )
+        yield Task("project_daily_checks", self.check_old, HOURLY_S, leader_only=True)
+        yield Task("project_cleanup", self.delete_stale, HOURLY_S, leader_only=True)
+
+    @asynccontextmanager
+    async def _subscribed(self) -> AsyncIterator[None]:
+        unsubscribe = self._store.subscribe(self.changed)
+        try:
+            yield
+        finally:
+            unsubscribe()
+
+    async def _process_changes(self) -> None:
+        if self._node.leading:
+            await self.check_changed()
+        else:
+            self._forget(self._clock.monotonic() - REMEMBER_S)
+
+    def changed(self, change: Change) -> None:
+        """Buffer the changed rows that can affect findings."""
+        at = self._clock.monotonic()
+        for record, key in change.keys or ():
+            if record in CONCERN and (record is not CachedFile or _is_entry(key[0])):
+                self._changes[record, key] = at
+                self._wake.set()
+
+    def _forget(self, before: float) -> None:
+        for name in [name for name, at in self._changes.items() if at < before]:
+            del self._changes[name]
+
+    async def check_changed(self) -> None:
+        """Check the projects affected by buffered changes, then queue due emails."""
+        # No row changes when a signature failure has lasted long enough to prevent a check.
+        before, self._uncheckable = self._uncheckable, self._find_uncheckable()
+        for key in before ^ self._uncheckable:
+            self._changes[CachedFile, (key,)] = self._clock.monotonic()
+        changes, self._changes = self._changes, {}
+        try:
+            if changes:
+                read = table_scans.read_in_thread(self._store, _affected_branches, changes)
+                self._pending |= await read
+        except BaseException:
+            self._changes = changes | self._changes
+            raise
+        await self._check_each(list(self._pending))
+
+    def affected_branches(self) -> list[LockKey]:
+        """Return the branches affected by buffered changes."""
+        with self._store.view() as view:
+            return list(_affected_branches(view, self._changes))
+
+    async def check_old(self) -> None:
+        """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
+        now = self._clock.now()
+        with self._store.view() as view:
+            old = [
+                (row.organization, row.project, row.ref)
+                for row in view.scan(ProjectFindings)
+                if row.incomplete or row.checked_at + CHECK_EVERY <= now
+            ]
+        await self._check_each(old)
+
+    async def _check_each(self, keys: Iterable[LockKey]) -> None:
+        """Check the branches, then queue the digest emails that are due."""
+        check, administrators = self._check(), dict[str, list[str]]()
+        async with self._checking:
+            with Batch() as batch:
+                for key in keys:
+                    with batch.item("/".join(key)):
+                        await self._check_branch(check, key, administrators)
+                        self._pending.pop(key, None)
+                    await asyncio.sleep(0)  # a check that writes nothing never waits
+                await self._send()
+
+    async def _check_branch(
+        self, check: LockChecker, key: LockKey, administrators: dict[str, list[str]]
+    ) -> None:
+        """`administrators` caches them by organization for one pass."""
+        with self._store.view() as view:
+            lock = view.get(ProjectLock, *key)
+            if lock is None:
+                return
+            releases = projects.releases(view, lock)
+        seen = {PUBLIC, lock.organization, *lock.sees}
+        results = await check.check(releases, seen.__contains__, lock.organization, lock.project)
+        if lock.organization not in administrators and any(each.findings for each in results):
+            members = await table_scans.collect_rows(self._store, Membership, lock.organization)
+            administrators[lock.organization] = [
+                row.username for row in members if row.role == "admin"
+            ]
+        notified = administrators.get(lock.organization, [])
+        await self._store.transact(
+            project_alerts.record_and_notify, lock, results, notified, self._clock.now()
+        )
+
+    async def _send(self) -> None:
+        now = self._clock.now()
+        with self._store.view() as view:
+            due = project_alerts.users_due_for_digest(view, now)
+        for start in range(0, len(due), BATCH_SIZE):
+            await self._store.transact(
+                project_alerts.send_digests, due[start : start + BATCH_SIZE], now
+            )
+
+    async def delete_stale(self) -> None:
+        """Delete inactive branches and superseded uploads."""
+        now = self._clock.now()
+        with self._store.view() as view:
+            old, left = projects.stale_branches(view, now), projects.leftovers(view, now)
+        with Batch() as batch:
+            for key in old:
+                with batch.item("/".join(key)):
+                    await self._store.transact(projects.delete_stale, [key], now)
+            for each in left:
+                with batch.item("superseded upload"):
+                    while await self._store.transact(projects.delete_leftover, each):
+                        pass
+
+
+def _affected_branches(view: View, changes: Iterable[RowKey]) -> dict[LockKey, None]:
+    """Return the branches affected by changed rows. The users of a package are read only once."""
+
+    @cache
+    def users(repository: str, package: str) -> dict[str, list[LockKey]]:
+        by_version: dict[str, list[LockKey]] = {}
+        for lock, row in projects.locks_using(view, repository, package):
+            by_version.setdefault(row.version, []).append(_key(lock))
+        return by_version
+
+    found: dict[LockKey, None] = {}
+    prefixes: set[tuple[str, ...]] = set()
+    versions: dict[tuple[str, str, str], None] = {}
+    for record, key in changes:
+        if record is Rule or (record is CachedFile and not _is_entry(key[0])):
+            prefixes.add(())
+        elif record is AcceptedAdvisory:
+            prefixes.add(tuple(filter(None, key[:2])))
+        else:
+            versions |= dict.fromkeys(_affected_versions(view, record, key, users))
+    for prefix in sorted(prefixes):
+        found |= dict.fromkeys(map(_key, view.scan(ProjectLock, *prefix)))
+    for repository, package, version in versions:
+        found |= dict.fromkeys(users(repository, package).get(version, ()))
+    return found
+
+
+def _affected_versions(
+    view: View,
+    record: type[Record],
+    key: tuple[str, ...],
+    locked: Callable[[str, str], Iterable[str]],
+) -> Iterator[tuple[str, str, str]]:
+    """Yield (repository, package, version) for a changed release, removal, entry or advisory."""
+    if record in (Release, ReleaseFacts, UpstreamRemoval):
+        yield key[0], key[1], key[2]
+    elif record is CachedFile:
+        upstream, path = cached_files.split_key(key[0])
+        name = path.removeprefix(ENTRY)
+        yield from ((upstream, name, version) for version in locked(upstream, name))
+    elif (advisory := view.get(Advisory, key[0])) is not None:
+        for about in advisory.affected:
+            for version in locked(about.repository, about.package):
+                if advisories.may_affect(advisory, about.repository, about.package, version):
+                    yield about.repository, about.package, version
+
+
+def _is_entry(key: str) -> bool:
+    return cached_files.split_key(key)[1].startswith(ENTRY)
+
+
+def _key(lock: ProjectLock) -> LockKey:
+    return lock.organization, lock.project, lock.ref

@@ -1,0 +1,1 @@
+"""Keeps accounts consistent with the SSO provider and the SSO requirement."""

@@ -1,0 +1,1 @@
+"""Records downloads and the last use of credentials."""

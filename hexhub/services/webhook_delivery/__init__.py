@@ -1,0 +1,1 @@
+"""Builds and sends webhook requests."""
