@@ -14,6 +14,7 @@ import structlog
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
+from hexhub.actions.hub_config import hub_config
 from hexhub.backup import copied_tables, scratch
 from hexhub.backup.restoring.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
@@ -112,7 +113,6 @@ from hexhub.sites import (
     sources as source_site,
     web,
 )
-from hexhub.sites.shared.configuration import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.backends import backfill_target_of, layers_of
 from hexhub.storage.caches.memory import SmallBlobs

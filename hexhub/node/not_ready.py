@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 import msgspec
 from aiohttp.web import BaseRequest, Response
 
+from hexhub.actions.cluster_membership import cluster_members
 from hexhub.clock import utc_now
 from hexhub.derived.node_state import FORMING
 from hexhub.health import service_state
 from hexhub.http import client_workarounds, responses, routes
 from hexhub.runtime.retry_after import RetryAfter
-from hexhub.sites.shared.membership import cluster_members
 
 if TYPE_CHECKING:
     from cluster import Node

@@ -18,6 +18,7 @@ from aiohttp.web import Server, ServerRunner, SockSite, UnixSite
 
 from cluster import ClusterError, Node
 from hexhub import __version__
+from hexhub.actions.cluster_membership import cluster_members
 from hexhub.config import Config, check_listening, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.http.dispatch import Dispatcher
@@ -46,7 +47,6 @@ from hexhub.runtime.local.mounts import network_file_system
 from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.runtime.telemetry import logs
 from hexhub.sites import operator as operator_site
-from hexhub.sites.shared.membership import cluster_members
 
 DRAIN_S = 30.0
 """Upper bound for a whole shutdown. Supervisors are configured to wait slightly longer."""

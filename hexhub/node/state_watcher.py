@@ -18,6 +18,8 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, OtherCluster
+from hexhub.actions.cluster_membership import cluster_members
+from hexhub.actions.node_status import takeovers
 from hexhub.backup import copied_tables
 from hexhub.config import Config
 from hexhub.config.values import member_list
@@ -29,8 +31,6 @@ from hexhub.hub import Hub
 from hexhub.node.peer_discovery import PeerDiscovery
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import empty_node
-from hexhub.sites.shared.membership import cluster_members
-from hexhub.sites.shared.operations import takeovers
 
 INTERVAL_S = 2.0
 STARTUP_WAIT_S = 3.0

@@ -6,6 +6,8 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
+from hexhub.actions.cluster_membership import cluster_members
+from hexhub.actions.node_status import health_checks
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, SsoRequired, Unauthenticated
@@ -16,8 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.monitoring.metrics.page import CONTENT_TYPE
 from hexhub.sites.shared.accounts import admin_networks
-from hexhub.sites.shared.membership import cluster_members, cluster_requests
-from hexhub.sites.shared.operations import health_checks
+from hexhub.sites.shared.membership import cluster_requests
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from cluster import Transaction
 from hexhub import schema as s
+from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.accounts import organizations, sessions, two_factor, users
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.domain.catalog import advisories, downloads
@@ -38,7 +39,6 @@ from hexhub.hub import Hub
 from hexhub.runtime.task_runner import for_each
 from hexhub.services.integrity import audit_chain
 from hexhub.services.usage import download_totals
-from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 from tests.support import packages
 from tests.support.locks import mix_lock
 

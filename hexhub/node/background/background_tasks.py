@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from functools import partial
 
 from hexhub import __version__
+from hexhub.actions.cluster_membership import cluster_join_audit
+from hexhub.actions.hub_config import hub_config
 from hexhub.backup.schedules import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
@@ -41,8 +43,6 @@ from hexhub.services.security_checks.projects_checks import ProjectChecks
 from hexhub.services.sso import sso_blocks, sso_group_roles, sso_reminders
 from hexhub.services.usage import download_history_cleanup, download_totals
 from hexhub.services.webhook_delivery.webhooks_sender import WebhookSender
-from hexhub.sites.shared.configuration import hub_config
-from hexhub.sites.shared.membership import cluster_join_audit
 
 RELEASE_EVERY_S = 60.0
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
+from hexhub.actions.node_status import takeovers
 from hexhub.backup import copied_tables
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import empty_node
-from hexhub.sites.shared.operations import takeovers
 
 INTERVAL_S = 3.0
 REASON = "its empty hub was replaced by a restored one"

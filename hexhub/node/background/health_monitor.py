@@ -10,6 +10,7 @@ from typing import Any
 
 import structlog
 
+from hexhub.actions.cluster_membership import cluster_members
 from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE, CredentialRejected
 from hexhub.health.service_state import Readiness
 from hexhub.hub import Hub
@@ -18,7 +19,6 @@ from hexhub.node.background.catching_up import CatchUp
 from hexhub.node.background.cluster_log import ClusterLog
 from hexhub.node.background.health_probes import Probe
 from hexhub.runtime.task_runner import Task, describe
-from hexhub.sites.shared.membership import cluster_members
 
 INTERVAL_S = 1.0
 SUSPICION_PAUSE_S = 5.0

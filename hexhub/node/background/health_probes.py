@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from cluster import DiskReadOnly, Node
+from hexhub.actions.cluster_membership import storage_sharing
 from hexhub.backup.incremental.bucket_backend import BucketUnavailable
 from hexhub.backup.schedules.base import Schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
@@ -25,7 +26,6 @@ from hexhub.services.oidc.sso_client import (
     SignInError,
 )
 from hexhub.services.oidc.sso_client.endpoints import ClientOrCodeRejected, ClientRejected
-from hexhub.sites.shared.membership import storage_sharing
 from hexhub.storage.backends import layers_of
 
 Probe: TypeAlias = Callable[[], Awaitable[str]]

@@ -9,6 +9,7 @@ from pathlib import Path
 import structlog
 
 from cluster import ClusterError, TooLarge, View
+from hexhub.actions.hub_config.hub_config import apply
 from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files, batches
@@ -18,7 +19,6 @@ from hexhub.health import membership
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import AppliedFile
-from hexhub.sites.shared.configuration.hub_config import apply
 
 POLL_INTERVAL_S = 5.0
 """Poll interval for file changes, leadership, and applies by other members."""

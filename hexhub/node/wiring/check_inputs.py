@@ -8,6 +8,8 @@ from typing import Any
 import msgspec
 
 from cluster import Change
+from hexhub.actions.cluster_membership import storage_sharing
+from hexhub.actions.node_status import health_checks, takeovers
 from hexhub.domain.operations import backups
 from hexhub.errors import NotFound
 from hexhub.health.service_state import Readiness
@@ -19,8 +21,6 @@ from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import storage
 from hexhub.sites.operator.maintenance.cluster import describe_cluster
 from hexhub.sites.operator.mirroring import upstreams
-from hexhub.sites.shared.membership import storage_sharing
-from hexhub.sites.shared.operations import health_checks, takeovers
 
 
 class CheckInputs:

@@ -10,6 +10,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
 
+from hexhub.actions.catalog import cached_metadata, cached_search
 from hexhub.domain.catalog import snippets
 from hexhub.errors import HubError
 from hexhub.formats.packages import tarball
@@ -24,7 +25,6 @@ from hexhub.schema import PUBLIC, CachedFile
 from hexhub.services.search import Query
 from hexhub.sites.api import render
 from hexhub.sites.api.render import Object
-from hexhub.sites.shared.catalog import cached_metadata, cached_search
 
 CONCURRENCY = 16
 DESCRIPTIONS_WAIT_S = 0.7

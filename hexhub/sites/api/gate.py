@@ -9,12 +9,12 @@ from typing import Any
 
 from aiohttp.web import Response
 
+from hexhub.actions.projects import lock_reports, sarif
+from hexhub.actions.projects.lock_reports import LockReport
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
-from hexhub.sites.shared.projects import lock_reports, sarif
-from hexhub.sites.shared.projects.lock_reports import LockReport
 
 FORMATS = ("json", "text", "sarif")
 PATH_SIZE_MAX = 500

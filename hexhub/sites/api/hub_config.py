@@ -9,6 +9,7 @@ from functools import partial
 from aiohttp.web import StreamResponse
 
 from cluster import View
+from hexhub.actions.hub_config.hub_config import apply, export_config
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import change_notices
 from hexhub.domain.hub_config import config_items, hub_config
@@ -24,7 +25,6 @@ from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared.accounts import admin_networks, request_notices
-from hexhub.sites.shared.configuration.hub_config import apply, export_config
 
 routes = Routes(api)
 SIZE_MAX = 2_000_000

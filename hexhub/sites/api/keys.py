@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from aiohttp.web import StreamResponse
 
 from cluster import View
+from hexhub.actions.accounts import key_warnings
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import effective_credentials, organizations, permissions
 from hexhub.domain.auth import key_permissions, keys
@@ -17,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.accounts import key_warnings, request_notices
+from hexhub.sites.shared.accounts import request_notices
 
 routes = Routes(api)
 

@@ -6,6 +6,7 @@ import re
 
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.projects import lock_reports, projects_json
 from hexhub.domain.accounts import permissions
 from hexhub.domain.projects import accepted_advisories, projects
 from hexhub.errors import BadRequest
@@ -16,7 +17,7 @@ from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import projects_locks, projects_sbom
 
 routes = Routes(api)
 

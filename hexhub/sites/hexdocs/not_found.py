@@ -9,13 +9,13 @@ from typing import NamedTuple
 from aiohttp.web import Response
 from markupsafe import Markup
 
+from hexhub.actions.catalog import visible_releases
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound, Unreachable
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.sites.hexdocs import access_tokens
-from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget

@@ -7,6 +7,7 @@ from urllib.parse import quote
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
+from hexhub.actions.catalog import visible_releases
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import HubError, NotFound, Unreachable
@@ -17,7 +18,6 @@ from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
-from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.content import docs_markdown, upstream_docs
 from hexhub.sites.shared.urls import docs_urls, package_links, upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from urllib.parse import quote
 
+from hexhub.actions.catalog import visible_releases
 from hexhub.domain.accounts import viewers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -13,7 +14,6 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.services.search.scope import Scope
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
-from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import docs_markdown, scoped_search, upstream_docs
 from hexhub.sites.shared.urls import package_links, package_paths

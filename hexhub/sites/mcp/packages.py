@@ -6,6 +6,9 @@ import asyncio
 from collections.abc import Mapping
 from itertools import islice
 
+from hexhub.actions.catalog import cached_search, package_advisories
+from hexhub.actions.projects import lock_reports
+from hexhub.actions.rules import rule_verdicts
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
@@ -15,17 +18,10 @@ from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.services.search import Query
 from hexhub.services.search.names import NameQuery
-from hexhub.sites.shared.catalog import (
-    availability,
-    cached_search,
-    git_releases,
-    package_advisories,
-    visibility,
-)
+from hexhub.sites.shared.catalog import availability, git_releases, visibility
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.shared.configuration import rule_verdicts
 from hexhub.sites.shared.content import changelogs, docs_markdown, file_diff
-from hexhub.sites.shared.projects import lock_reports, projects_locks
+from hexhub.sites.shared.projects import projects_locks
 from hexhub.sites.shared.urls import package_paths
 
 DOCS_ONLY = "Application documentation, not a dependency"

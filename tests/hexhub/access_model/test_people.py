@@ -14,13 +14,13 @@ from random import Random
 
 import pytest
 
+from hexhub.actions.accounts import sso_status
+from hexhub.actions.hub_config import hub_config
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.formats.configuration import hub_config_file
-from hexhub.sites.shared.accounts import sso_status
-from hexhub.sites.shared.configuration import hub_config
 from tests.hexhub.hubs import Person as Client
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.hexhub.sites.scim.directory import running_directory

@@ -12,12 +12,12 @@ import msgspec
 import pytest
 
 from hexhub import schema as s
+from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config.config_items import KINDS
 from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTED
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 from hexhub.storage.ownership import ledger
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.config_files import CHAT, KEY, write_config

@@ -15,6 +15,7 @@ import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs
 
+from hexhub.actions.cluster_membership import cluster_members
 from hexhub.backup.archive import read, write
 from hexhub.backup.incremental.bucket_backend import BucketUnavailable
 from hexhub.cli.common.failures import ConnectionFailed
@@ -32,7 +33,6 @@ from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
-from hexhub.sites.shared.membership import cluster_members
 from scripts import route_index
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub

@@ -8,10 +8,10 @@ import shlex
 import pytest
 from structlog.testing import capture_logs
 
+from hexhub.actions.hub_config.hub_config import apply
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.configuration import hub_config_file
 from hexhub.schema import Publisher
-from hexhub.sites.shared.configuration.hub_config import apply
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated

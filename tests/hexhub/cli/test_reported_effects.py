@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from hexhub.actions.catalog import download_history
 from hexhub.cli.framework.node import Options
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.download_history_search import Filter
@@ -19,7 +20,6 @@ from hexhub.mirror import eviction
 from hexhub.mirror.cache import cache_index
 from hexhub.mirror.registry.transparent_use import TransparentUse
 from hexhub.sites.operator.accounts import identity
-from hexhub.sites.shared.catalog import download_history
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.name_scene import scene
 from tests.hexhub.cli.route_checks import check_rules

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from hexhub.actions.rules import name_changes
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import upstream_names
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.operations import cache_export, prefetch
-from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.services.repositories.merged_registry import read

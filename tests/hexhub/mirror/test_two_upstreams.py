@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from hexhub.actions.hub_config import upstreams
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules.known_package import State
@@ -18,7 +19,6 @@ from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, PeerHandlers
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import CachedFile, CachedFileUse
-from hexhub.sites.shared.configuration import upstreams
 from hexhub.sites.web.admin import mirror_cache
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.checked_commands import succeed

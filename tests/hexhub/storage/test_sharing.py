@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
+from hexhub.actions.cluster_membership import cluster_changes, cluster_safety, storage_sharing
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
-from hexhub.sites.shared.membership import cluster_changes, cluster_safety, storage_sharing
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.ownership import owner_markers
 from tests.hexhub.storage import buckets

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Literal
 
 from cluster import View
+from hexhub.actions.accounts import key_warnings
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import (
     effective_credentials,
@@ -37,7 +38,7 @@ from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.accounts import account_emails, key_warnings
+from hexhub.sites.shared.accounts import account_emails
 
 routes = Routes(operator_pipeline)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from hexhub.actions.accounts import sso_requirement, sso_status
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import sso_confirmation
 from hexhub.domain.core import change_notices
@@ -35,7 +36,6 @@ from hexhub.services.sso.sso_group_roles import (
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.accounts import sso_requirement, sso_status
 
 routes = Routes(operator_pipeline)
 

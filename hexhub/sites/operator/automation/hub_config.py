@@ -6,6 +6,10 @@ import re
 
 from msgspec.structs import replace
 
+from hexhub.actions.hub_config.hub_config import (
+    apply as apply_files,
+    export_config,
+)
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
@@ -15,10 +19,6 @@ from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.shared.configuration.hub_config import (
-    apply as apply_files,
-    export_config,
-)
 
 routes = Routes(operator_pipeline)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hexhub.actions.catalog import typed_packages
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.auth import typed_keys
@@ -11,7 +12,6 @@ from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared.catalog import typed_packages
 
 PACKAGE_FIELDS = {
     "/repos/": "name",

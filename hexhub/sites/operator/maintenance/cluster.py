@@ -7,6 +7,13 @@ from typing import Any
 from aiohttp.web import StreamResponse
 
 from cluster import NotJoined
+from hexhub.actions.cluster_membership import (
+    cluster_changes,
+    cluster_members,
+    cluster_safety,
+    member_problems,
+)
+from hexhub.actions.node_status import task_status
 from hexhub.backup.schedules import assignment
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import Unavailable
@@ -23,14 +30,7 @@ from hexhub.sites.operator.framework.pipeline import (
 )
 from hexhub.sites.operator.framework.specs import Query, Scope, Spec, json_response
 from hexhub.sites.operator.maintenance.settings import DIFFERENCE
-from hexhub.sites.shared.membership import (
-    cluster_changes,
-    cluster_members,
-    cluster_requests,
-    cluster_safety,
-    member_problems,
-)
-from hexhub.sites.shared.operations import task_status
+from hexhub.sites.shared.membership import cluster_requests
 
 routes = Routes(operator_pipeline)
 

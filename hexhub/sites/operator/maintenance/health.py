@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
+from hexhub.actions.node_status import health_checks
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Scope, Spec
-from hexhub.sites.shared.operations import health_checks
 
 routes = Routes(operator_pipeline)
 

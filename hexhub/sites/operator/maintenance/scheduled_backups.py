@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster import using_disk_reserve
+from hexhub.actions.node_status import takeovers
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedules.base import IncompleteBackup, require_schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
@@ -14,7 +15,6 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
-from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.ownership import location_state
 from hexhub.storage.ownership.rule import require_claimable
 

@@ -11,6 +11,8 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
+from hexhub.actions.cluster_membership import storage_sharing
+from hexhub.actions.node_status import takeovers
 from hexhub.derived import table_scans
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
 from hexhub.health import membership
@@ -23,8 +25,6 @@ from hexhub.services.integrity.storage_integrity import IntegrityReport
 from hexhub.services.object_copying.storage_migration import Status, StorageMigration
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
-from hexhub.sites.shared.membership import storage_sharing
-from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.backends import (
     fetches_on_demand,
     is_caching_paused,

@@ -10,6 +10,7 @@ from typing import cast
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.hub_config import upstreams
 from hexhub.derived import time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import split_package
@@ -35,7 +36,6 @@ from hexhub.sites.operator.framework.paging import items_needed, list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
 from hexhub.sites.operator.framework.specs import JSON, Query, Scope, Spec
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.shared.configuration import upstreams
 from hexhub.storage.disk.disk_reserve import caching_on_request
 
 routes = Routes(operator_pipeline)

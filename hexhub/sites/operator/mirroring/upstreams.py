@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from hexhub.actions.hub_config import upstreams
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -13,7 +14,6 @@ from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec
-from hexhub.sites.shared.configuration import upstreams
 
 routes = Routes(operator_pipeline)
 

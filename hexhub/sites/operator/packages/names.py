@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from hexhub.actions.catalog import typed_packages
+from hexhub.actions.rules import name_changes
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.core import change_notices
@@ -18,8 +20,6 @@ from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Spec
-from hexhub.sites.shared.catalog import typed_packages
-from hexhub.sites.shared.configuration import name_changes
 
 routes = Routes(operator_pipeline)
 

@@ -6,6 +6,9 @@ import asyncio
 from typing import Any
 
 from cluster import View
+from hexhub.actions.catalog import typed_packages
+from hexhub.actions.projects.lock_reports import acceptance_json
+from hexhub.actions.rules import advisory_effects
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import advisories, advisory_targets
@@ -18,9 +21,6 @@ from hexhub.schema import Advisory
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.catalog import typed_packages
-from hexhub.sites.shared.configuration import advisory_effects
-from hexhub.sites.shared.projects.lock_reports import acceptance_json
 
 routes = Routes(operator_pipeline)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from hexhub.actions.catalog.download_history import read_page
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.download_history_search import PAGE_SIZE_MAX, Filter
 from hexhub.formats.repository.download_events import HistoryEntry
@@ -12,7 +13,6 @@ from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.catalog.download_history import read_page
 
 routes = Routes(operator_pipeline)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict
 
+from hexhub.actions.rules import rule_effects, rule_verdicts
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, split_package
@@ -17,7 +18,6 @@ from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.shapes import MATCH
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.configuration import rule_effects, rule_verdicts
 from hexhub.sites.shared.projects import projects_locks
 
 routes = Routes(operator_pipeline)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from hexhub.actions.catalog import typed_packages
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.accounts.viewers import Viewer
@@ -15,7 +16,6 @@ from hexhub.domain.core.change_notices import ChangeNotice, Collector, Lookup
 from hexhub.domain.hub_config import manual_changes, table_exports
 from hexhub.http import responses
 from hexhub.http.call import Call
-from hexhub.sites.shared.catalog import typed_packages
 
 if TYPE_CHECKING:
     from cluster import View

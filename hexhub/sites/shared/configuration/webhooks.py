@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid
 from hexhub.formats.network import webhooks_signature
 from hexhub.http.call import Call
 from hexhub.schema import Delivery, Hook
-from hexhub.sites.shared.configuration.webhook_cipher import WebhookCipher
 
 
 async def add(

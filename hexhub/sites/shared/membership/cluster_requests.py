@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from hexhub.actions.cluster_membership import cluster_changes
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid
 from hexhub.formats.network.admin_requests import KEY_HEADER
 from hexhub.http import parameters
 from hexhub.http.call import Call
-from hexhub.sites.shared.membership import cluster_changes
 
 QUERY = {"skip_copy": bool, "wait": str | None, "sources": str | None}
 """These are query parameters, because a member that runs 0.3.0 rejects unknown body fields."""

@@ -16,6 +16,8 @@ from pathlib import PurePath
 from aiohttp.web import Response
 
 from cluster import View
+from hexhub.actions.projects import projects_git
+from hexhub.actions.projects.lock_reports import LockReport
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.accounts.viewers import Viewer
@@ -36,8 +38,6 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
 from hexhub.services.repositories import lock_upstreams
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.projects import projects_git
-from hexhub.sites.shared.projects.lock_reports import LockReport
 
 WHOLE_HUB = "hub"
 """The repository name that clients use for this hub, unless an organization has that name."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.cluster_membership import cluster_members, member_problems
 from hexhub.domain.operations.problem_alerts import OUTAGE
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.monitoring.findings import conditions
 from hexhub.monitoring.findings.cluster import describe_cluster
-from hexhub.sites.shared.membership import cluster_members, member_problems
 from hexhub.sites.web.admin import pipeline
 
 routes = Routes(pipeline.administration)

@@ -9,13 +9,13 @@ from datetime import datetime
 import msgspec
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.node_status import task_status
 from hexhub.domain.operations import jobs
 from hexhub.errors import NotFound
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
-from hexhub.sites.shared.operations import task_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.formatting import pluralize, size

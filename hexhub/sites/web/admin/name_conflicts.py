@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.rules import name_changes
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.rules import upstream_names
@@ -13,7 +14,6 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
-from hexhub.sites.shared.configuration import name_changes
 from hexhub.sites.web.admin import pipeline, quotas
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

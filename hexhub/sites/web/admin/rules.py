@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.rules import rule_effects, rule_verdicts
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, abbreviate, split_package
 from hexhub.domain.rules import license_rules, release_rules
@@ -20,7 +21,6 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
-from hexhub.sites.shared.configuration import rule_effects, rule_verdicts
 from hexhub.sites.web.admin import mirror_cache, pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text

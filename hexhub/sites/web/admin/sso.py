@@ -11,6 +11,7 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import View
+from hexhub.actions.accounts import sso_requirement, sso_status
 from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.sso import group_roles, groups_claim, identities, requirement, scim
@@ -21,7 +22,6 @@ from hexhub.schema import Organization, User
 from hexhub.services.oidc.sso_client import ProviderSettings, SignInResult
 from hexhub.services.sso import sso_blocks
 from hexhub.services.sso.sso_group_roles import apply_removal, apply_to_all
-from hexhub.sites.shared.accounts import sso_requirement, sso_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.hub_config import upstreams
 from hexhub.domain.operations.upstreams import fingerprint
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.operations.repository_check import Outcome
-from hexhub.sites.shared.configuration import upstreams
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text

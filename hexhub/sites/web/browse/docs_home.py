@@ -6,11 +6,11 @@ from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.catalog import cached_lists
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.services.search import Query
-from hexhub.sites.shared.catalog import cached_lists
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions

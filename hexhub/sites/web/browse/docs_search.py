@@ -6,6 +6,7 @@ from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.projects import projects_json
 from hexhub.domain.accounts import permissions
 from hexhub.domain.projects import projects
 from hexhub.errors import Invalid, NotFound
@@ -15,7 +16,7 @@ from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.services.search.scope import Scope
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.content import scoped_search
-from hexhub.sites.shared.projects import projects_json, projects_locks
+from hexhub.sites.shared.projects import projects_locks
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages, return_paths
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.catalog import cached_lists
 from hexhub.domain.accounts import users
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.services.search import PublishedRelease, Query
-from hexhub.sites.shared.catalog import availability, cached_lists
+from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup

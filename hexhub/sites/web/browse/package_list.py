@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.catalog import cached_lists, cached_metadata, cached_search
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -18,7 +19,7 @@ from hexhub.schema import PUBLIC
 from hexhub.services.search import PackageSummary, Query, spelling
 from hexhub.services.search.names import NameQuery
 from hexhub.services.search.query import FILTERS, split_filters, with_filters
-from hexhub.sites.shared.catalog import availability, cached_lists, cached_metadata, cached_search
+from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages

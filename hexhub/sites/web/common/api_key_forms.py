@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
+from hexhub.actions.accounts import key_warnings
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
@@ -12,7 +13,6 @@ from hexhub.errors import Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse, Membership
-from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.web.common.form_pipelines import (
     form_text,
     require_reauthentication,

@@ -10,13 +10,13 @@ from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
+from hexhub.actions.catalog import download_history
 from hexhub.domain.catalog.download_history_search import Filter, Page
 from hexhub.errors import BadRequest, NotFound
 from hexhub.formats.repository.download_events import HistoryEntry
 from hexhub.formats.text.spreadsheet import csv_line
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
-from hexhub.sites.shared.catalog import download_history
 from hexhub.sites.web.common import pages
 
 

@@ -6,6 +6,8 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.catalog import typed_packages
+from hexhub.actions.projects import lock_reports, projects_json
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.projects import accepted_advisories, projects
@@ -13,8 +15,7 @@ from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
-from hexhub.sites.shared.catalog import typed_packages
-from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import projects_locks, projects_sbom
 from hexhub.sites.web.common import chart, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     SIGNED_IN,

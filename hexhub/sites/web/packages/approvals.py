@@ -6,6 +6,7 @@ from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions.catalog import visible_releases
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
 from hexhub.domain.publishing import approvals, ci_starters, metadata_changes, reviewers
@@ -14,7 +15,6 @@ from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release, StagedRelease
-from hexhub.sites.shared.catalog import visible_releases
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import form_errors, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (

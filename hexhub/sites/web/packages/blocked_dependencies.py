@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from hexhub.actions.catalog import visible_releases
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import Malformed, NotFound
 from hexhub.formats.packages import version
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release, Requirement
-from hexhub.sites.shared.catalog import visible_releases
 
 
 class BlockedDependency(NamedTuple):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hexhub.actions.catalog import cached_lists, cached_metadata
 from hexhub.hub import Hub
-from hexhub.sites.shared.catalog import cached_lists, cached_metadata
 
 
 async def load(hub: Hub, names: Iterable[str]) -> dict[str, str]:

@@ -6,14 +6,14 @@ import heapq
 from collections.abc import Collection
 from dataclasses import replace
 
+from hexhub.actions.catalog import cached_search
+from hexhub.actions.catalog.cached_lists import hidden_among
+from hexhub.actions.catalog.cached_search import CachedResults
 from hexhub.derived import time_slices
 from hexhub.errors import HubError
 from hexhub.hub import Hub
 from hexhub.services.search import Query
 from hexhub.services.search.names import NameQuery, fold
-from hexhub.sites.shared.catalog import cached_search
-from hexhub.sites.shared.catalog.cached_lists import hidden_among
-from hexhub.sites.shared.catalog.cached_search import CachedResults
 
 FOUND_MAX = 20
 

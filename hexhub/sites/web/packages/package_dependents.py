@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from hexhub.actions.projects import projects_json
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Requirement
 from hexhub.services.search import PackageSummary, Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.shared.projects import projects_json
 
 if TYPE_CHECKING:
     from cluster import View

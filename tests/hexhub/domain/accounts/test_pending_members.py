@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from hexhub.actions.hub_config.hub_config import apply
 from hexhub.domain.accounts import emails, invitations, organizations, pending_members, users
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
 from hexhub.formats.configuration import hub_config_file
-from hexhub.sites.shared.configuration.hub_config import apply
 from tests.hexhub.hubs import TestHub
 
 FILE = "organizations: {acme: {seats: 3, members: {joan: admin, sam@example.org: write}}}"

@@ -12,13 +12,13 @@ import pytest
 import pytest_asyncio
 
 from cluster import Change
+from hexhub.actions.rules import rule_verdicts
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.mirrors import Pair

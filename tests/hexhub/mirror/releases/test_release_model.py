@@ -12,10 +12,10 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.actions.rules import name_changes
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.formats.repository.registry_values import Severity
-from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.mirror.gate_oracle import GateOracle
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases, settle
 from tests.hexhub.mirror.releases.outages import unavailable

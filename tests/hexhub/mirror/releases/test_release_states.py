@@ -7,9 +7,9 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.actions.rules import rule_verdicts
 from hexhub.formats.repository.registry_values import RetirementReason, Severity
 from hexhub.mirror.operations import prefetch
-from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.releases.release_states import AGPL, MANUAL, VERSION, imported_advisory

@@ -9,12 +9,12 @@ from unittest.mock import patch
 import pytest
 
 from cluster import Change, ClusterError
+from hexhub.actions.rules import rule_verdicts
 from hexhub.domain.operations import stored_facts
 from hexhub.domain.rules.known_package import State
 from hexhub.schema import UpstreamRemoval
 from hexhub.services.security_checks.projects_checks import ProjectChecks
 from hexhub.sites.operator.mirroring.mirror import statistics
-from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.packages import package
 from tests.hexhub.sites.mcp.tool_calls import call_tool

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 from aiohttp.web import Response
 
+from hexhub.actions.cluster_membership.cluster_members import set_drained
 from hexhub.errors import NotFound
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.health.service_state import ServiceState
@@ -17,7 +18,6 @@ from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
 from hexhub.services.integrity.storage_integrity import StorageIntegrity
 from hexhub.services.mail.text import render_email
-from hexhub.sites.shared.membership.cluster_members import set_drained
 from tests.hexhub.mirror.release_checks import add_rules, open_world
 from tests.hexhub.packages import package
 from tests.support.polling import eventually

@@ -7,11 +7,11 @@ import pytest
 from bs4 import BeautifulSoup
 
 from cluster import Node, NoLeader
+from hexhub.actions.cluster_membership.cluster_members import set_drained, transfer
 from hexhub.derived.node_state import Evidence, NodeState
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.node.background import outage_alerts, problem_alerts
 from hexhub.node.background.health_monitor import HealthMonitor
-from hexhub.sites.shared.membership.cluster_members import set_drained, transfer
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.mirror.release_checks import open_world

@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock, Mock
 import msgspec
 import pytest
 
+from hexhub.actions.hub_config import hub_config as applying
 from hexhub.domain.accounts import organizations, sessions, suspension, users
 from hexhub.domain.auth import expiry, job_keys, keys, principals, tokens
 from hexhub.domain.core import budget
@@ -22,7 +23,6 @@ from hexhub.formats.configuration import hub_config_file
 from hexhub.http import auth, otp
 from hexhub.schema import Job, Package, PendingOperation, Release, Retirement, Session, Token
 from hexhub.sites.operator.framework import pipeline
-from hexhub.sites.shared.configuration import hub_config as applying
 from tests.hexhub.packages import package
 
 PACKAGE_WORK = {"upload", "retire_all"}

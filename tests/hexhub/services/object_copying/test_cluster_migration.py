@@ -6,11 +6,11 @@ import shutil
 
 import pytest
 
+from hexhub.actions.cluster_membership import cluster_changes
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.operations import storage_migration
 from hexhub.errors import StateConflict
-from hexhub.sites.shared.membership import cluster_changes
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings

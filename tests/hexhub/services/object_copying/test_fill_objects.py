@@ -9,13 +9,13 @@ from unittest.mock import Mock, patch
 import msgspec
 import pytest
 
+from hexhub.actions.cluster_membership import cluster_changes, cluster_safety
 from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.node.wiring import components
 from hexhub.schema import CachedFile
 from hexhub.services.object_copying import fill_objects
 from hexhub.services.object_copying.fill_objects import LOST_AFTER_S, FillObjects
-from hexhub.sites.shared.membership import cluster_changes, cluster_safety
 from hexhub.storage.disk import disk_reserve
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.storage import clusters

@@ -6,12 +6,12 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.actions.rules import rule_verdicts
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal
 from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package

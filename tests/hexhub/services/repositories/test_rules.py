@@ -6,13 +6,13 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.actions.rules import rule_verdicts
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Unreachable
 from hexhub.formats.advisories import osv
 from hexhub.formats.repository import registry as wire
-from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package

@@ -5,10 +5,10 @@ from unittest.mock import patch
 
 import pytest
 
+from hexhub.actions.catalog import cached_metadata, cached_search
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Unavailable
-from hexhub.sites.shared.catalog import cached_metadata, cached_search
 from tests.hexhub.browser import Browser
 from tests.hexhub.services.search.searching import call_tool
 from tests.support.packages import tarball

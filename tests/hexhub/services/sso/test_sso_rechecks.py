@@ -11,6 +11,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
@@ -19,7 +20,6 @@ from hexhub.errors import Invalid
 from hexhub.runtime.task_runner import BatchFailed
 from hexhub.schema import Identity, Mail, PendingSignUp, User
 from hexhub.services.sso import sso_rechecks
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run

@@ -8,12 +8,12 @@ from urllib.parse import quote
 
 import pytest
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import organizations, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, identities
 from hexhub.schema import Identity, User
 from hexhub.services.sso import sso_rechecks
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.sites.scim.directory import PATCH, running_directory
 
 pytestmark = pytest.mark.extended

@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
@@ -13,7 +14,6 @@ from hexhub.domain.sso import identities
 from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import FormerUser, Identity, ScimAccount, ScimUser, User
 from hexhub.services.sso import sso_group_roles
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.api.ci_jobs import operate
 from tests.hexhub.sites.scim.directory import PASSWORD, running_directory

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, managed_accounts, providers, scim as scim_users
 from hexhub.schema import Mail, Membership, Setting, User, UserGroups
 from hexhub.services.sso import sso_group_roles
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import RemoteNode
 from tests.hexhub.sites.scim.directory import USER, running_directory

@@ -2,6 +2,7 @@
 
 import pytest
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import suspension
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import cluster_version
@@ -9,7 +10,6 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
 from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import MemberTooOld
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import bearer, code, exchange, second_factor
 from tests.hexhub.packages import package

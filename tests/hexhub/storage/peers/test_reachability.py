@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from cluster import NoQuorum
-from hexhub.sites.shared.operations import health_checks
+from hexhub.actions.node_status import health_checks
 from hexhub.storage.peers import reachability
 from tests.hexhub.storage.peer_nodes import storage_nodes
 

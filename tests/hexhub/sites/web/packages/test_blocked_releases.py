@@ -11,13 +11,13 @@ from html import unescape
 
 import pytest
 
+from hexhub.actions.catalog import cached_lists
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import evaluation, release_rules, upstream_names
 from hexhub.formats.advisories import osv
 from hexhub.mirror.releases import upstream_rows
-from hexhub.sites.shared.catalog import cached_lists
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.registry import registry_package

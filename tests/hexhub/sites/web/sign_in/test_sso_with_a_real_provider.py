@@ -8,12 +8,12 @@ from functools import partial
 import pytest
 from aiohttp import ClientSession, CookieJar
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import Identity, User
 from hexhub.services.sso import sso_rechecks
-from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub import hubs
 from tests.hexhub.browser import FORM, Browser, Page
 from tests.hexhub.hubs import Response

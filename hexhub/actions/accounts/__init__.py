@@ -1,0 +1,1 @@
+"""Reports on keys and on the SSO requirement."""

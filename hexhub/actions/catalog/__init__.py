@@ -1,0 +1,1 @@
+"""Looks up hosted and cached packages, their advisories and their downloads."""

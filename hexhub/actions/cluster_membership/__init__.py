@@ -1,0 +1,1 @@
+"""Reports the cluster's members, and removes, promotes or demotes one."""

@@ -1,0 +1,1 @@
+"""Applies and exports hub.yaml, and configures named upstreams."""

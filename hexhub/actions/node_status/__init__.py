@@ -1,0 +1,1 @@
+"""A node's health checks, background tasks and owned locations."""

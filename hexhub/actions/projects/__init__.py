@@ -1,0 +1,1 @@
+"""Reports on lock files and projects."""

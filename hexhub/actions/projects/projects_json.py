@@ -1,0 +1,133 @@
+"""Serializes projects for the API and web UI."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import Any
+from urllib.parse import quote
+
+from cluster import View
+from hexhub.actions.projects import lock_reports
+from hexhub.actions.projects.lock_reports import LockReport
+from hexhub.derived import table_scans
+from hexhub.domain.projects import projects
+from hexhub.formats.packages.version import Requirement
+from hexhub.hub import Hub
+from hexhub.schema import DayFindings, ProjectFindings, ProjectLock
+
+LEVELS = ("critical", "high", "medium", "low")
+TURN = 200
+"""The number of projects to process before yielding to the event loop."""
+
+
+def page_path(lock: ProjectLock) -> str:
+    """The path of a branch's page."""
+    return f"/orgs/{lock.organization}/projects/{lock.project}?ref={quote(lock.ref, safe='')}"
+
+
+def serialize_branch(hub: Hub, lock: ProjectLock) -> dict[str, Any]:
+    """Serialize a branch's identity, timestamps and URLs."""
+    path = f"/orgs/{lock.organization}/projects/{lock.project}"
+    ref = f"ref={quote(lock.ref, safe='')}"
+    return {
+        "organization": lock.organization,
+        "project": lock.project,
+        "ref": lock.ref,
+        "uploaded_at": lock.uploaded_at,
+        "changed_at": lock.changed_at,
+        "html_url": f"{hub.url}{page_path(lock)}",
+        "sbom_url": f"{hub.api_url}{path}/sbom?{ref}",
+    }
+
+
+def severities(days: Sequence[DayFindings]) -> dict[str, int]:
+    """Count releases by finding severity, as of the latest check."""
+    return {level: getattr(days[-1], level) if days else 0 for level in LEVELS}
+
+
+def visible_days(
+    lock: ProjectLock, row: ProjectFindings | None, in_scope: Callable[[str], bool]
+) -> Sequence[DayFindings]:
+    """Return the daily counts, with other organizations' packages only if all are visible."""
+    if row is None:
+        return ()
+    return row.days if all(map(in_scope, lock.sees)) else row.own_days
+
+
+def highest_severity(counts: dict[str, int]) -> str | None:
+    """Return the highest severity with a nonzero count."""
+    return next((level for level in LEVELS if counts[level]), None)
+
+
+async def overview(
+    hub: Hub, organization: str, in_scope: Callable[[str], bool]
+) -> list[dict[str, Any]]:
+    """List projects with the latest findings of their main branch, most severe first."""
+    with hub.store.view() as view:
+        found = projects.of_organization(view, organization)
+        rows = {(row.project, row.ref): row for row in view.scan(ProjectFindings, organization)}
+    listed = []
+    for n, (name, locks) in enumerate(found.items(), 1):
+        main, row = locks[0], rows.get((name, locks[0].ref))
+        counts = severities(visible_days(main, row, in_scope))
+        is_partial = bool(main.unreadable) or not all(map(in_scope, main.sees))
+        listed.append(
+            serialize_branch(hub, main)
+            | {
+                "refs": [lock.ref for lock in locks],
+                "packages": main.packages,
+                "worst": highest_severity(counts),
+                "findings": counts,
+                "incomplete": row is None or row.incomplete or is_partial,
+                "checked_at": row.checked_at if row else None,
+            }
+        )
+        if n % TURN == 0:
+            await asyncio.sleep(0)
+    order = (*LEVELS, None)
+    return sorted(listed, key=lambda each: (order.index(each["worst"]), each["project"]))
+
+
+async def find_usages(
+    hub: Hub,
+    organizations: Sequence[str],
+    repository: str,
+    package: str,
+    requirement: Requirement | None = None,
+) -> list[dict[str, Any]]:
+    """List the project branches in these organizations that use a package."""
+
+    def read(view: View) -> list[dict[str, Any]]:
+        return [
+            serialize_branch(hub, lock) | {"package": package, "version": row.version}
+            for lock, row in projects.locks_using(view, repository, package, requirement)
+            if lock.organization in organizations
+        ]
+
+    found = await table_scans.read_in_thread(hub.store, read)
+    return sorted(found, key=lambda each: (each["organization"], each["project"], each["ref"]))
+
+
+async def serialize_details(
+    hub: Hub, lock: ProjectLock, report: LockReport, in_scope: Callable[[str], bool]
+) -> dict[str, Any]:
+    """Serialize a branch with its findings, lock file changes and history."""
+    with hub.store.view() as view:
+        row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
+        refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
+    return (
+        serialize_branch(hub, lock)
+        | await lock_reports.as_json(report)
+        | {
+            "refs": refs,
+            "changes": [
+                {"package": each.package, "before": each.before, "after": each.after}
+                for each in lock.changes
+            ],
+            "history": [
+                {"day": day.day} | {level: getattr(day, level) for level in LEVELS}
+                for day in visible_days(lock, row, in_scope)
+            ],
+        }
+    )

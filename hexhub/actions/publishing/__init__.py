@@ -1,0 +1,1 @@
+"""Scans a new release for secrets, and signs its attestation."""

@@ -1,0 +1,1 @@
+"""Explains which releases and names a rule or an advisory affects."""

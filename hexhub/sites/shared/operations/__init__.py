@@ -1,1 +1,0 @@
-"""A node's health, background tasks and owned locations."""

@@ -1,1 +1,0 @@
-"""Tests of hexhub/sites/shared/membership."""
