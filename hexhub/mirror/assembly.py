@@ -9,9 +9,9 @@ from pathlib import Path
 from cluster import Store
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
-from hexhub.mirror.background.expiry import Expiry
-from hexhub.mirror.background.queue import DownloadQueue
-from hexhub.mirror.background.space import Space
+from hexhub.mirror.background_downloads.expiry import Expiry
+from hexhub.mirror.background_downloads.queue import DownloadQueue
+from hexhub.mirror.background_downloads.space import Space
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator

@@ -24,7 +24,7 @@ from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import docs_path
-from hexhub.mirror.background.queue import DownloadQueue
+from hexhub.mirror.background_downloads.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile

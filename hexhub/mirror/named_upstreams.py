@@ -25,7 +25,7 @@ from hexhub.mirror.cache.totals import CacheTotals, Totals
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.operations import repository_check
+from hexhub.mirror.operator_tasks import repository_check
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.signatures.trust import (
     Trust,

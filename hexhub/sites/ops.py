@@ -18,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.monitoring.metrics.page import CONTENT_TYPE
 from hexhub.sites.shared.accounts import admin_networks
-from hexhub.sites.shared.membership import cluster_requests
+from hexhub.sites.shared.administration import cluster_requests
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")

@@ -44,7 +44,7 @@ from hexhub.mirror.sources.origin import NeedsCredentials
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
-from hexhub.sites.shared.configuration import source_content
+from hexhub.sites.shared.administration import source_content
 from hexhub.sites.shared.projects import projects_locks
 
 READER = Access("who may read the mirror")

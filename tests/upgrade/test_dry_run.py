@@ -10,7 +10,7 @@ from hexhub import __version__
 from hexhub.cli import hexhub
 from hexhub.cli.server import upgrade_preview
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
-from hexhub.mirror.operations import blocked_preview
+from hexhub.mirror.operator_tasks import blocked_preview
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.packages import package

@@ -15,8 +15,8 @@ from hexhub.formats.crypto import signing_key
 from hexhub.hub import Hub
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.named_upstreams import OpenUpstream
-from hexhub.mirror.operations import repository_check
-from hexhub.mirror.operations.repository_check import Outcome
+from hexhub.mirror.operator_tasks import repository_check
+from hexhub.mirror.operator_tasks.repository_check import Outcome
 from hexhub.mirror.signatures import verification
 from hexhub.schema import NamedUpstream
 

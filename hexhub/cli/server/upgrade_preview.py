@@ -24,8 +24,8 @@ from hexhub.config import Config
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration.rule_names import cite
-from hexhub.mirror.operations import blocked_preview
-from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
+from hexhub.mirror.operator_tasks import blocked_preview
+from hexhub.mirror.operator_tasks.blocked_preview import CachedRelease, Preview
 from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.node.wiring.components import bucket_of
 from hexhub.node.wiring.mirrors import key_loader, upstream_settings

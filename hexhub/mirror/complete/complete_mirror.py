@@ -8,7 +8,7 @@ from datetime import timedelta
 from hexhub.clock import Clock
 from hexhub.domain.operations import complete_mirror
 from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
-from hexhub.mirror.background.queue import DownloadQueue
+from hexhub.mirror.background_downloads.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator

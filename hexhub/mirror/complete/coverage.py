@@ -16,7 +16,7 @@ from cluster import Change
 from hexhub.derived import table_scans
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.background.queue import Priority
+from hexhub.mirror.background_downloads.queue import Priority
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, GapFinder, PackageGaps
 from hexhub.mirror.registry.private_names import PrivateNames

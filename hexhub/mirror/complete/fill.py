@@ -11,7 +11,7 @@ from functools import partial
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.operations import complete_mirror
-from hexhub.mirror.background.queue import NOT_STORED, DownloadQueue, Postponed, Priority
+from hexhub.mirror.background_downloads.queue import NOT_STORED, DownloadQueue, Postponed, Priority
 from hexhub.mirror.cache.backoff import retry_time
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.complete.coverage import Coverage

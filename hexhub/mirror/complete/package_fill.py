@@ -12,7 +12,7 @@ from typing import TypeAlias
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.background.queue import DownloadQueue, Priority
+from hexhub.mirror.background_downloads.queue import DownloadQueue, Priority
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import Verified

@@ -17,7 +17,7 @@ import msgspec
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository import resolution
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
-from hexhub.mirror.background.queue import DownloadQueue, Postponed, Priority, RetryLater
+from hexhub.mirror.background_downloads.queue import DownloadQueue, Postponed, Priority, RetryLater
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
-from hexhub.mirror.background.queue import DownloadQueue
+from hexhub.mirror.background_downloads.queue import DownloadQueue
 from hexhub.mirror.client.upstream import Upstream
 
 DEGRADED_AFTER = timedelta(days=1)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from cachetools import LRUCache
 
 from hexhub.errors import HubError
-from hexhub.mirror.background.queue import DownloadQueue, Postponed, Priority, RetryLater
+from hexhub.mirror.background_downloads.queue import DownloadQueue, Postponed, Priority, RetryLater
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.policies import CachePolicy

@@ -22,8 +22,8 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.formats.packages.version import is_stable
 from hexhub.formats.repository.resolution import ANY
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.background.expiry import Expiry
-from hexhub.mirror.background.queue import DownloadQueue
+from hexhub.mirror.background_downloads.expiry import Expiry
+from hexhub.mirror.background_downloads.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.totals import ENTRIES, TARBALLS, group_of

@@ -19,7 +19,7 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, StagedRelease, StagedResult
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.releases.publishing import approve_release
+from hexhub.sites.shared.publishing.publishing import approve_release
 
 routes = Routes(api)
 

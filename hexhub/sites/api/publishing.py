@@ -12,7 +12,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.releases.publishing import change_rules
+from hexhub.sites.shared.publishing.publishing import change_rules
 
 routes = Routes(api)
 

@@ -15,7 +15,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.releases.retention import put_policy
+from hexhub.sites.shared.publishing.retention import put_policy
 
 routes = Routes(api)
 

@@ -12,7 +12,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Publisher
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.releases import trusted_publishing as shared
+from hexhub.sites.shared.publishing import trusted_publishing as shared
 
 routes = Routes(api)
 

@@ -10,7 +10,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, organization
-from hexhub.sites.shared.configuration import webhooks
+from hexhub.sites.shared.administration import webhooks
 
 routes = Routes(api)
 

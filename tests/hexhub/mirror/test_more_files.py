@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.mirror.operations import cache_export
+from hexhub.mirror.operator_tasks import cache_export
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import docs, package
 

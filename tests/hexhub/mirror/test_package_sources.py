@@ -15,7 +15,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import upstream_names
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.operations import cache_export, prefetch
+from hexhub.mirror.operator_tasks import cache_export, prefetch
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.services.repositories.merged_registry import read

@@ -9,7 +9,7 @@ from hexhub.schema import Hook
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
-from hexhub.sites.shared.configuration import webhooks
+from hexhub.sites.shared.administration import webhooks
 
 routes = Routes(operator_pipeline)
 

@@ -30,7 +30,7 @@ from hexhub.sites.operator.framework.pipeline import (
 )
 from hexhub.sites.operator.framework.specs import Query, Scope, Spec, json_response
 from hexhub.sites.operator.maintenance.settings import DIFFERENCE
-from hexhub.sites.shared.membership import cluster_requests
+from hexhub.sites.shared.administration import cluster_requests
 
 routes = Routes(operator_pipeline)
 

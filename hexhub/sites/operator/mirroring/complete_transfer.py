@@ -18,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.complete.imported_mirror import TransferStatus
-from hexhub.mirror.operations import complete_export
+from hexhub.mirror.operator_tasks import complete_export
 from hexhub.schema import PUBLIC, MirrorTransfer
 from hexhub.sites.operator.framework.pipeline import (
     READ,

@@ -27,7 +27,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.complete.imported_mirror import TransferStatus
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.operations import trust_report
+from hexhub.mirror.operator_tasks import trust_report
 from hexhub.mirror.signatures.trust import (
     is_tls_only,
 )

@@ -27,7 +27,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
-from hexhub.mirror.operations import cache_export, prefetch
+from hexhub.mirror.operator_tasks import cache_export, prefetch
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval

@@ -32,7 +32,7 @@ from hexhub.sites.operator.framework.pipeline import (
 from hexhub.sites.operator.framework.specs import BYTES, Query, Scope, Spec
 from hexhub.sites.operator.mirroring.mirror import FILE_RESULT
 from hexhub.sites.operator.mirroring.mirror_transfer import parse_time
-from hexhub.sites.shared.configuration import source_content
+from hexhub.sites.shared.administration import source_content
 
 routes = Routes(caching_pipeline)
 

@@ -10,7 +10,7 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.mirror.operations.repository_check import Outcome
+from hexhub.mirror.operator_tasks.repository_check import Outcome
 from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Scope, Spec

@@ -16,7 +16,7 @@ from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Query, Spec
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.shared.releases.publishing import approve_release, change_rules
+from hexhub.sites.shared.publishing.publishing import approve_release, change_rules
 
 routes = Routes(operator_pipeline)
 

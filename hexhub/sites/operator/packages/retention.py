@@ -14,7 +14,7 @@ from hexhub.schema import ExpiredRelease, Retention
 from hexhub.services.retention import retention as retention_task
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec, json_response
-from hexhub.sites.shared.releases.retention import put_policy
+from hexhub.sites.shared.publishing.retention import put_policy
 
 routes = Routes(operator_pipeline)
 

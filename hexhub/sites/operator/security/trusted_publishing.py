@@ -12,7 +12,7 @@ from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.shared.releases import trusted_publishing as shared
+from hexhub.sites.shared.publishing import trusted_publishing as shared
 
 routes = Routes(operator_pipeline)
 

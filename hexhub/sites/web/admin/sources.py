@@ -12,7 +12,7 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import AllowedSource
-from hexhub.sites.shared.configuration import source_content
+from hexhub.sites.shared.administration import source_content
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text

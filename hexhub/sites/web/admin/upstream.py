@@ -18,7 +18,7 @@ from hexhub.hub import Hub
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.client.upstream import KEY_COMMAND
 from hexhub.mirror.complete.gaps import Cause, Gap
-from hexhub.mirror.operations import trust_report, upstream_check
+from hexhub.mirror.operator_tasks import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

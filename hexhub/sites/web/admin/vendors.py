@@ -11,7 +11,7 @@ from hexhub.domain.operations.upstreams import fingerprint
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror.operations.repository_check import Outcome
+from hexhub.mirror.operator_tasks.repository_check import Outcome
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text

@@ -11,7 +11,7 @@ from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.runtime.outbound import http_client
-from hexhub.sites.shared.configuration import webhooks as shared
+from hexhub.sites.shared.administration import webhooks as shared
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 

@@ -9,7 +9,7 @@ from aiohttp.web import Response
 
 from hexhub.domain.core import cluster_version
 from hexhub.errors import MemberTooOld
-from hexhub.mirror.background import space
+from hexhub.mirror.background_downloads import space
 from hexhub.schema import FillFailure
 from hexhub.storage.backends import cache_room
 from hexhub.storage.disk import disk_reserve

@@ -7,7 +7,7 @@ import pytest
 from aiohttp.web import Response
 
 from hexhub.domain.core import cluster_version
-from hexhub.mirror.background.queue import REQUEST_COST, Priority
+from hexhub.mirror.background_downloads.queue import REQUEST_COST, Priority
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.storage.disk import disk_reserve
 from tests.hexhub.mirror.read_ahead.walks import (

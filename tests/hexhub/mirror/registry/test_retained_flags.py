@@ -14,7 +14,7 @@ from hexhub.errors import Unavailable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache import cache_index
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.operations import cache_export
+from hexhub.mirror.operator_tasks import cache_export
 from hexhub.mirror.registry import legacy_flags
 from hexhub.schema import CachedFile, ReleaseFacts, ReleaseListing, RetainedFlags
 from tests.hexhub.domain.catalog.stored_advisories import put

@@ -9,7 +9,7 @@ import pytest
 
 from hexhub.actions.rules import rule_verdicts
 from hexhub.formats.repository.registry_values import RetirementReason, Severity
-from hexhub.mirror.operations import prefetch
+from hexhub.mirror.operator_tasks import prefetch
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.releases.release_states import AGPL, MANUAL, VERSION, imported_advisory

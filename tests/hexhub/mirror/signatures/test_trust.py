@@ -8,7 +8,7 @@ from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.response_info import HUB_HEADER
-from hexhub.mirror.operations import trust_report, upstream_check
+from hexhub.mirror.operator_tasks import trust_report, upstream_check
 from hexhub.mirror.signatures import verification
 from tests.hexhub.mirror.release_checks import gate, open_world, releases, settle
 from tests.hexhub.mirror.signing_checks import (

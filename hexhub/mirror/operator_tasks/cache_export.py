@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.domain.rules.release_facts import RETAINED_FOR
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror.operations.prefetch import wait_for_download
+from hexhub.mirror.operator_tasks.prefetch import wait_for_download
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.file_result import FileResult
 

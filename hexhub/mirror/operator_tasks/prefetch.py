@@ -15,7 +15,7 @@ from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
 from hexhub.mirror.cache.policies import CacheResult
-from hexhub.mirror.operations import version_solver
+from hexhub.mirror.operator_tasks import version_solver
 from hexhub.mirror.releases.verdicts import PackageVerdicts
 from hexhub.mirror.toolchains import elixir_docs
 from hexhub.mirror.transfers.file_result import FileResult

@@ -16,7 +16,7 @@ from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations.cached_files import last_request
 from hexhub.errors import HubError, StorageFull, Unavailable
-from hexhub.mirror.background.space import Space
+from hexhub.mirror.background_downloads.space import Space
 from hexhub.mirror.cache.backoff import Backoff
 from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode

@@ -10,7 +10,7 @@ import pytest
 from hexhub.domain.catalog.resolver import satisfies
 from hexhub.errors import Invalid
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.operations import version_solver
+from hexhub.mirror.operator_tasks import version_solver
 
 NAMES, VERSIONS = "abcd", ("1.0.0", "1.1.0", "2.0.0")
 REQUIREMENTS = ("~> 1.0", "~> 1.0.0", ">= 1.1.0", "== 2.0.0", "== 1.0.0 or == 2.0.0")

@@ -1,0 +1,1 @@
+"""Handles the requests about members, allowed sources and webhooks."""

@@ -1,1 +1,0 @@
-"""Configures a hub: hub.yaml, rules, upstreams, sources and webhooks."""

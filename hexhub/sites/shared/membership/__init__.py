@@ -1,1 +1,0 @@
-"""Reports and changes the members of the cluster."""
