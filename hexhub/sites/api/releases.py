@@ -7,7 +7,7 @@ from datetime import date
 
 from aiohttp.web import StreamResponse
 
-from hexhub.actions.publishing import attestations, secret_scanning
+from hexhub.actions import secret_scanning
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import downloads, owners, quotas
 from hexhub.domain.core import validation
@@ -33,6 +33,7 @@ from hexhub.sites.api import access, approvals as api_approvals, render, upstrea
 from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
 from hexhub.sites.api.uploads import UploadedPackage
+from hexhub.sites.shared.content import attestations
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
 

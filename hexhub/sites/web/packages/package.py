@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from aiohttp.web import StreamResponse
 
 from hexhub.actions.catalog import package_advisories
-from hexhub.actions.publishing import attestations
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import release_meta, snippets
@@ -17,6 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, PackageMeta, Release
 from hexhub.sites.shared.catalog import availability, git_releases, upstream_packages, visibility
+from hexhub.sites.shared.content import attestations
 from hexhub.sites.shared.urls import package_paths, upstream_targets
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import (

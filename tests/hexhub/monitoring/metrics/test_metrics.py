@@ -19,7 +19,7 @@ from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import package
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 NAME = re.compile(r"\b(?:hexhub|process)_[a-z_]+\b")
 
 

@@ -1,1 +1,0 @@
-"""Scans a new release for secrets, and signs its attestation."""
