@@ -9,7 +9,7 @@ import pytest
 
 from hexhub import snippets
 from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS, examples_for
-from tests.hexhub.cli.printed_commands import COMMAND, ROOT, texts
+from tests.hexhub.cli.documentation.printed_commands import COMMAND, ROOT, texts
 from tests.hexhub.snippets.example_targets import TARGETS
 from tests.support.shell_hazards import find_hazards
 

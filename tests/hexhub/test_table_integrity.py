@@ -18,7 +18,7 @@ from hexhub.runtime.local import private_files
 from tests.cluster.damage import PAGE, overwrite, snapshot_file, state_file, zero_pages
 from tests.hexhub.backup.archives import backup
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.route_checks import check_tables
+from tests.hexhub.cli.diagnostics.route_checks import check_tables
 from tests.hexhub.storage.maintenance import publish, run_task
 
 

@@ -17,8 +17,8 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.services.sso import sso_blocks
 from tests.hexhub.browser import Browser
+from tests.hexhub.cli.automation.config_files import write_config
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.config_files import write_config
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.ci_jobs import PUBLISHERS, Job, operate

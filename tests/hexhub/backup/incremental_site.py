@@ -10,7 +10,7 @@ from hexhub.domain.operations import backups
 from hexhub.schema import Release
 from hexhub.storage.s3 import retries
 from tests.hexhub.cli.commands import operated, run
-from tests.hexhub.cli.route_checks import check_backups
+from tests.hexhub.cli.diagnostics.route_checks import check_backups
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import publish
 

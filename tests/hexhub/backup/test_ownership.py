@@ -24,7 +24,7 @@ from hexhub.storage.ownership.rule import EMPTY_PREDECESSOR
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
-from tests.hexhub.cli.route_checks import check_backups, check_storage
+from tests.hexhub.cli.diagnostics.route_checks import check_backups, check_storage
 from tests.hexhub.storage.maintenance import (
     backdate,
     cache_file,

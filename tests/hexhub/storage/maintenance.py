@@ -14,7 +14,7 @@ from hexhub import config
 from hexhub.node.background import background_tasks
 from hexhub.schema import CachedFile
 from hexhub.storage.disk import local
-from tests.hexhub.cli.route_checks import check_storage
+from tests.hexhub.cli.diagnostics.route_checks import check_storage
 from tests.hexhub.packages import package
 
 

@@ -9,7 +9,7 @@ from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import hub_config_file
 from tests.hexhub.actions.hub_config.random_configs import Choices
-from tests.hexhub.cli.config_files import WHOLE
+from tests.hexhub.cli.automation.config_files import WHOLE
 
 FRAGMENTS = (
     *"[]{}:,-?|>'\"#%\t\n\r\0\u2028é",

@@ -13,7 +13,7 @@ from hexhub.domain.operations import backups
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
-from tests.hexhub.cli.route_checks import check_backups
+from tests.hexhub.cli.diagnostics.route_checks import check_backups
 from tests.hexhub.packages import package
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.conftest import s3_server as s3_server

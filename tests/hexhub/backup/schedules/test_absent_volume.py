@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.runtime.local.backup_volume import RECORD, BackupVolume
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.route_checks import check_backups
+from tests.hexhub.cli.diagnostics.route_checks import check_backups
 from tests.hexhub.storage.maintenance import publish
 
 

@@ -18,7 +18,7 @@ from hexhub.domain.trusted_publishing import ci_claims
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Malformed
 from hexhub.formats.configuration import hub_config_file, hub_config_schema
-from tests.hexhub.cli.config_files import WHOLE
+from tests.hexhub.cli.automation.config_files import WHOLE
 from tests.hexhub.hubs import TestHub
 
 ROOT = Path(__file__).resolve().parents[4]

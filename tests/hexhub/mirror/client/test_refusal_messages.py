@@ -10,7 +10,7 @@ from hexhub.cli.diagnostics.checks_network import check_upstream
 from hexhub.cli.framework.node import Options
 from hexhub.errors import HubError
 from hexhub.mirror.client import refusal_messages
-from tests.hexhub.cli.route_checks import check_upstreams
+from tests.hexhub.cli.diagnostics.route_checks import check_upstreams
 from tests.hexhub.example_config import configured
 from tests.hexhub.mirror.client.loopback import serving, upstream_client
 from tests.hexhub.vendors import ENTRY, with_vendor

@@ -7,7 +7,7 @@ import pytest
 
 from hexhub.domain.core import cluster_version
 from tests.hexhub.browser import Browser
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.support.advisories import record
 

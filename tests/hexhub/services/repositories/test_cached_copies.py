@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.formats.repository import envelope, registry
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.hubs import AGENT
 from tests.support.advisories import record
 

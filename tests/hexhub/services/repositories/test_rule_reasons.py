@@ -8,7 +8,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.http import request_log
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.hubs import AGENT
 from tests.support.advisories import record
 from tests.support.locks import mix_lock

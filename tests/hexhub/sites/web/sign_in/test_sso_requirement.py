@@ -14,8 +14,8 @@ from hexhub.monitoring.findings.sso import check_deprovisioning
 from hexhub.schema import Mail
 from hexhub.services.sso import sso_rechecks, sso_reminders
 from tests.hexhub.browser import Browser
+from tests.hexhub.cli.automation.config_files import write_config
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.config_files import write_config
 from tests.hexhub.sites.scim.directory import PASSWORD, Directory
 from tests.support import provider
 

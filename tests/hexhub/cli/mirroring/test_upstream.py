@@ -10,7 +10,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
-from tests.hexhub.cli.route_checks import check_upstreams
+from tests.hexhub.cli.diagnostics.route_checks import check_upstreams
 from tests.hexhub.mirror.vendor_locks import MIX_LOCK, REBAR_LOCK
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, vendor_registry, with_vendor

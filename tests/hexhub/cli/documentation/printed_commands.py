@@ -9,7 +9,7 @@ from pathlib import Path
 
 from hexhub import snippets
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 TARGET = snippets.Target("https://hub.example.com", "acme")
 TEXT_FILES = (
     "README.md",

@@ -4,8 +4,8 @@ import pytest
 
 from hexhub.domain.core.change_notices import NoticeKind
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.notice_interfaces import PASSWORD, Interfaces
-from tests.hexhub.cli.notice_table import QUIET, ROWS, publish, run
+from tests.hexhub.cli.notices.notice_interfaces import PASSWORD, Interfaces
+from tests.hexhub.cli.notices.notice_table import QUIET, ROWS, publish, run
 from tests.hexhub.packages import package
 from tests.support import provider
 from tests.support.source_registry import PEM, Registry

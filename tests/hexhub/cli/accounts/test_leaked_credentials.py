@@ -21,7 +21,7 @@ from tests.hexhub.sites.api.ci_jobs import Job
 from tests.support.issuer import issuing
 from tests.support.polling import eventually
 
-PAGE = Path(__file__).parents[3] / "docs/operations/leaked-credentials.md"
+PAGE = Path(__file__).parents[4] / "docs/operations/leaked-credentials.md"
 REFERENCE = PAGE.parents[1] / "reference/leaked-credentials.md"
 STOLEN = "the attacker's password"
 

@@ -24,8 +24,8 @@ from hexhub.monitoring.findings.finding import Finding
 from hexhub.node.wiring.check_inputs import CheckInputs
 from hexhub.storage.s3 import retries
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.doctor_settings import settings
-from tests.hexhub.cli.stubs import StubTransport
+from tests.hexhub.cli.diagnostics.doctor_settings import settings
+from tests.hexhub.cli.diagnostics.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.services.mail.servers import mail_server

@@ -14,7 +14,7 @@ from hexhub.cli import hexhub
 from hexhub.domain.accounts import grants
 from hexhub.schema import Key
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.printed_commands import COMMAND, texts
+from tests.hexhub.cli.documentation.printed_commands import COMMAND, texts
 
 pytestmark = pytest.mark.extended
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.support.advisories import record
 
 pytestmark = pytest.mark.extended

@@ -21,8 +21,8 @@ from hexhub.mirror.cache import cache_index
 from hexhub.mirror.registry.transparent_use import TransparentUse
 from hexhub.sites.operator.accounts import identity
 from tests.hexhub.browser import Browser
-from tests.hexhub.cli.name_scene import scene
-from tests.hexhub.cli.route_checks import check_rules
+from tests.hexhub.cli.diagnostics.route_checks import check_rules
+from tests.hexhub.cli.notices.name_scene import scene
 from tests.hexhub.hubs import AGENT
 from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.ci_jobs import operate

@@ -15,7 +15,7 @@ from hexhub.schema import Identity, Release, User
 from hexhub.services.sso import sso_group_roles
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser
-from tests.hexhub.cli.notice_interfaces import PASSWORD
+from tests.hexhub.cli.notices.notice_interfaces import PASSWORD
 from tests.hexhub.packages import Requirement, package
 
 

@@ -18,7 +18,7 @@ from tests.support.source_registry import FINGERPRINT, Registry
 
 pytestmark = pytest.mark.extended
 
-GUIDE = Path(__file__).parents[3] / "docs/operations/migration.md"
+GUIDE = Path(__file__).parents[4] / "docs/operations/migration.md"
 PASSWORD = "a good password"
 
 

@@ -13,7 +13,7 @@ from hexhub.cli import hexhub
 
 pytestmark = pytest.mark.extended
 
-DOCS = Path(__file__).resolve().parents[3] / "docs"
+DOCS = Path(__file__).resolve().parents[4] / "docs"
 LINES = sorted(
     {
         line.strip()

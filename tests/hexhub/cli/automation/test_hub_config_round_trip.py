@@ -19,14 +19,14 @@ from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTE
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.storage.ownership import ledger
+from tests.hexhub.cli.automation.config_files import CHAT, KEY, write_config
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.config_files import CHAT, KEY, write_config
 from tests.hexhub.packages import package
 from tests.support.source_registry import PEM
 
 pytestmark = pytest.mark.extended
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 ENTERPRISE = "https://ghe.corp.example/_services/token"
 DEFAULT_ISSUER = f"issuers: {{github: {{url: '{issuers.GITHUB.url}', kind: github}}}}"
 POLICY = {

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from hexhub.schema import AuditRecord
+from tests.hexhub.cli.automation.config_files import CHAT, KEY, WHOLE, write_config
 from tests.hexhub.cli.commands import Node, operated
-from tests.hexhub.cli.config_files import CHAT, KEY, WHOLE, write_config
 from tests.hexhub.packages import package
 
 PEOPLE = ("mara", "tomas", "yes")

@@ -9,8 +9,8 @@ import pytest
 from hexhub.cli.framework.node import Options
 from hexhub.runtime.outbound import compromised_roots, trust_store
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.doctor_settings import settings
-from tests.hexhub.cli.route_checks import check_trust_store
+from tests.hexhub.cli.diagnostics.doctor_settings import settings
+from tests.hexhub.cli.diagnostics.route_checks import check_trust_store
 from tests.hexhub.http import certificates
 from tests.ports import free_port
 from tests.support.node import RunningNode

@@ -18,7 +18,7 @@ from hexhub.cli.framework.node import Options
 from hexhub.sites import operator
 from hexhub.sites.operator.framework.specs import spec_of
 from tests.hexhub.cli.command_tree import ALL
-from tests.hexhub.cli.name_scene import HOSTED, MIRRORED, PACKAGES, scene as scene
+from tests.hexhub.cli.notices.name_scene import HOSTED, MIRRORED, PACKAGES, scene as scene
 from tests.hexhub.grants import authorize_device, bearer, second_factor
 
 KEYS = (("deplyo", "deploy"), ("Deploy", "deploy"), ("ci", "ci-2"), ("ci-2", "ci-2"))

@@ -9,7 +9,7 @@ from hexhub.actions.rules import rule_effects
 from hexhub.domain.core import settings
 from hexhub.schema import Mail, Setting
 from hexhub.services.mail.text import render_email
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 

@@ -20,7 +20,7 @@ from hexhub.schema import AuditRecord
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.local import LocalBlob
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.export_site import ADMIN, CORE, Site
+from tests.hexhub.cli.packages.export_site import ADMIN, CORE, Site
 from tests.hexhub.packages import docs, package
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement

@@ -4,7 +4,7 @@ import pytest
 
 from hexhub.domain.rules import upstream_names
 from hexhub.schema import Release
-from tests.hexhub.cli.name_scene import scene as scene
+from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.packages import Requirement, package
 from tests.support.source_registry import FINGERPRINT, Registry
 

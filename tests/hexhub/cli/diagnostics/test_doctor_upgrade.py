@@ -15,12 +15,12 @@ from hexhub.domain.core import cluster_version, settings
 from hexhub.monitoring.findings import cluster, sso, upgrade
 from hexhub.schema import FormerName, Setting, schema
 from tests.hexhub.cli.commands import operated, run
-from tests.hexhub.cli.stubs import StubTransport
+from tests.hexhub.cli.diagnostics.stubs import StubTransport
 from tests.hexhub.packages import package
 
 pytestmark = pytest.mark.subject("upgrade")
 
-PAGE = Path(__file__).parents[3] / "docs/reference/upgrade-notes.md"
+PAGE = Path(__file__).parents[4] / "docs/reference/upgrade-notes.md"
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import pytest
 from hexhub.formats.repository.resource_path import ADVISORIES_FILE, FACTS_FILE
 from hexhub.schema import ExpiredRelease, Release
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.cli.export_site import ADMIN, CORE, Site
+from tests.hexhub.cli.packages.export_site import ADMIN, CORE, Site
 from tests.hexhub.mirror.release_checks import add_rules
 from tests.hexhub.packages import docs, package
 from tests.support.advisories import record

@@ -15,7 +15,7 @@ from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS, examples_for
 from tests.hexhub.packages import package
 
-REFERENCE = Path(__file__).resolve().parents[3] / "docs/reference/cli.md"
+REFERENCE = Path(__file__).resolve().parents[4] / "docs/reference/cli.md"
 
 
 def walk(command, path=""):
