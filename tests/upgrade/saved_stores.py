@@ -7,9 +7,9 @@ from pathlib import Path
 
 from tests.hexhub.packages import docs, package
 from tests.support.node import RunningNode
-from tests.upgrade.write import HERE
+from tests.upgrade.write import ARCHIVES
 
-FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in HERE.glob("fingerprint-*"))
+FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in ARCHIVES.glob("fingerprint-*"))
 
 
 def unpack(archive: Path, folder: Path) -> None:

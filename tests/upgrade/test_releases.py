@@ -8,7 +8,7 @@ import pytest
 from hexhub import __version__
 from tests.support.node import ROOT
 from tests.upgrade import releases
-from tests.upgrade.write import HERE
+from tests.upgrade.write import ARCHIVES
 from tests.upgrade.write_saved_files import archive_of
 
 
@@ -22,7 +22,7 @@ def test_every_version_in_the_changelog_is_a_known_release():
 def test_a_release_has_saved_data(release):
     """The other tests find these files by pattern, so they would pass without them."""
     version = releases.VERSIONS[release]
-    kinds = {file.name.partition("-")[0] for file in HERE.glob(f"*-{version}*")}
+    kinds = {file.name.partition("-")[0] for file in ARCHIVES.glob(f"*-{version}*")}
     assert kinds == {"backup", "fingerprint", "format", "killed"}
     assert archive_of(release).exists()
 
@@ -38,7 +38,9 @@ def routine_releases(test):
     ]
 
 
-@pytest.mark.parametrize("module", sorted(file.stem for file in HERE.glob("test_mixed_*.py")))
+@pytest.mark.parametrize(
+    "module", sorted(file.stem for file in ARCHIVES.parent.glob("test_mixed_*.py"))
+)
 def test_every_mixed_cluster_test_runs_the_previous_release(module):
     for name, test in vars(importlib.import_module(f"tests.upgrade.{module}")).items():
         if name.startswith("test_"):

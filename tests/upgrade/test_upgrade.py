@@ -21,7 +21,7 @@ from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.raised import raise_numbers
 from tests.upgrade.saved_stores import FORMATS, check, read_files, unpack
-from tests.upgrade.write import ACKNOWLEDGED, HERE, MOVED_VERSIONS, PASSPHRASE, SECRET, fill
+from tests.upgrade.write import ACKNOWLEDGED, ARCHIVES, MOVED_VERSIONS, PASSPHRASE, SECRET, fill
 
 WITH_UNFINISHED_MOVE = [
     name for name in FORMATS if releases.SCHEMAS.get(name.partition("-")[2], 1) >= 4
@@ -71,11 +71,11 @@ def test_the_current_journal_format_has_a_fixture() -> None:
 
 @pytest.mark.parametrize("number", FORMATS)
 def test_a_store_of_an_earlier_format_is_opened(number: str, tmp_path: Path) -> None:
-    unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
+    unpack(ARCHIVES / f"format-{number}.tar.gz", tmp_path / "data")
     started_at = utc_now()
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET})
     try:
-        assert node.fingerprint() == (HERE / f"fingerprint-{number}").read_text().strip()
+        assert node.fingerprint() == (ARCHIVES / f"fingerprint-{number}").read_text().strip()
         check(node)
         assert node.operator("GET", "/cluster")["schema"] == schema.number
         if number != "1":
@@ -88,7 +88,7 @@ def test_a_store_of_an_earlier_format_is_opened(number: str, tmp_path: Path) -> 
 
 @pytest.mark.parametrize("number", FORMATS)
 def test_acknowledged_writes_survive_a_crash_and_an_upgrade(number: str, tmp_path: Path) -> None:
-    unpack(HERE / f"killed-{number}.tar.gz", tmp_path / "data")
+    unpack(ARCHIVES / f"killed-{number}.tar.gz", tmp_path / "data")
     acknowledged = json.loads((tmp_path / "data" / ACKNOWLEDGED).read_text())
     assert len(acknowledged) >= 24
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET})
@@ -103,7 +103,7 @@ def test_acknowledged_writes_survive_a_crash_and_an_upgrade(number: str, tmp_pat
 def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
     """The next release opens the current data, and this release refuses the next one's."""
     tomorrow = raise_numbers(tmp_path / "tomorrow")
-    unpack(HERE / f"killed-{FORMATS[-1]}.tar.gz", tmp_path / "data")
+    unpack(ARCHIVES / f"killed-{FORMATS[-1]}.tar.gz", tmp_path / "data")
     environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(tmp_path / "data")}
     foreseen = run(
         [sys.executable, "-m", "hexhub", "serve", "--dry-run"],
@@ -137,7 +137,7 @@ def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
     restore = ("backup", "restore", str(tmp_path / "made"), "--passphrase-file", str(passphrase))
     assert "is from a newer HexHub" in node.try_command(*restore).text
     node.root = tomorrow
-    old = str(HERE / f"backup-{FORMATS[-1]}.tar.gz")
+    old = str(ARCHIVES / f"backup-{FORMATS[-1]}.tar.gz")
     node.command("backup", "restore", old, *restore[3:])
     node.restart()
     try:
@@ -148,7 +148,7 @@ def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("number", FORMATS)
 def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_path: Path) -> None:
-    unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
+    unpack(ARCHIVES / f"format-{number}.tar.gz", tmp_path / "data")
     before = {path: path.read_bytes() for path in read_files(tmp_path)}
     environ = {"DATA_DIR": str(tmp_path / "data"), "SECRET_KEY_BASE": SECRET}
     message = CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run"])
@@ -165,7 +165,7 @@ def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_pa
 
 def test_indexes_change_only_with_the_schema_number() -> None:
     """Members of one number write the same index rows: else an older one would leave some out."""
-    known = json.loads((HERE / f"indexes-{schema.number}.json").read_text())
+    known = json.loads((ARCHIVES / f"indexes-{schema.number}.json").read_text())
     assert {name: schema.shape.get(name) for name in known} == known
 
 
@@ -173,7 +173,7 @@ def test_indexes_change_only_with_the_schema_number() -> None:
 def test_a_backup_of_an_earlier_format_is_restored(number: str, tmp_path: Path) -> None:
     (tmp_path / "passphrase").write_text(PASSPHRASE)
     environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(tmp_path / "data")}
-    backup = str(HERE / f"backup-{number}.tar.gz")
+    backup = str(ARCHIVES / f"backup-{number}.tar.gz")
     output = run(
         [
             sys.executable,
@@ -191,7 +191,7 @@ def test_a_backup_of_an_earlier_format_is_restored(number: str, tmp_path: Path) 
     assert output.code == 0, output
     node = RunningNode(tmp_path, {})
     try:
-        assert node.fingerprint() == (HERE / f"fingerprint-{number}").read_text().strip()
+        assert node.fingerprint() == (ARCHIVES / f"fingerprint-{number}").read_text().strip()
         check(node)
     finally:
         assert node.stop() == 0

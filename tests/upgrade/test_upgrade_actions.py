@@ -11,7 +11,7 @@ from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 from tests.upgrade.saved_stores import FORMATS, unpack
-from tests.upgrade.write import HERE, SECRET
+from tests.upgrade.write import ARCHIVES, SECRET
 
 MIGRATED = f"the data is at schema {schema.number}, and no migration is pending"
 RECORDED_VERSIONS = [
@@ -30,7 +30,7 @@ def report(node):
 
 @pytest.mark.parametrize("number", FORMATS)
 def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
-    unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
+    unpack(ARCHIVES / f"format-{number}.tar.gz", tmp_path / "data")
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"})
     try:
         findings, actions = report(node)

@@ -16,7 +16,7 @@ from pathlib import Path
 from tests.hexhub.packages import docs, package
 from tests.support.node import RunningNode
 
-HERE = Path(__file__).parent
+ARCHIVES = Path(__file__).with_name("archives")
 SECRET = "0123456789abcdef" * 4
 PASSPHRASE = "correct horse battery"
 ACKNOWLEDGED = "acknowledged.json"
@@ -130,15 +130,15 @@ def main(number: str, checkout: str) -> None:
         fill(node)
         enable_controls(node)
         (root / "passphrase").write_text(PASSPHRASE)
-        target = HERE / f"backup-{number}.tar.gz"
+        target = ARCHIVES / f"backup-{number}.tar.gz"
         node.command("backup", "create", str(target), "--passphrase-file", str(root / "passphrase"))
-        (HERE / f"fingerprint-{number}").write_text(node.fingerprint() + "\n")
+        (ARCHIVES / f"fingerprint-{number}").write_text(node.fingerprint() + "\n")
         stop_during_move(node)
-        _archive(HERE / f"format-{number}.tar.gz", root / "data")
+        _archive(ARCHIVES / f"format-{number}.tar.gz", root / "data")
         node.restart()
         acknowledged = kill_under_writes(node)
         (root / "data" / ACKNOWLEDGED).write_text(json.dumps(acknowledged))
-        _archive(HERE / f"killed-{number}.tar.gz", root / "data")
+        _archive(ARCHIVES / f"killed-{number}.tar.gz", root / "data")
 
 
 if __name__ == "__main__":

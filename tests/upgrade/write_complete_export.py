@@ -12,13 +12,13 @@ from hexhub.cli.mirroring.bundle import FORMAT
 from tests.support import generated_upstream
 from tests.support.node import RunningNode
 from tests.support.polling import until
-from tests.upgrade.write import HERE
+from tests.upgrade.write import ARCHIVES
 
 PACKAGES = 3
 
 
 def archive_of(number):
-    return HERE / f"complete-export-{number}.tar.gz"
+    return ARCHIVES / f"complete-export-{number}.tar.gz"
 
 
 def main():

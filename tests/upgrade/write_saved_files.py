@@ -18,7 +18,7 @@ from tests.support.origins import Origin
 from tests.support.polling import until
 from tests.support.source_registry import Registry
 from tests.upgrade import releases
-from tests.upgrade.write import HERE, PASSPHRASE, SECRET
+from tests.upgrade.write import ARCHIVES, PASSPHRASE, SECRET
 
 SETTINGS = {"SECRET_KEY_BASE": SECRET, "HEXHUB_URL": "https://hub.example.com"}
 JOB = {
@@ -45,7 +45,7 @@ LIBRARY = b"defmodule Library do\nend\n"
 
 
 def archive_of(commit):
-    return HERE / f"saved-{commit[:8]}.tar.gz"
+    return ARCHIVES / f"saved-{commit[:8]}.tar.gz"
 
 
 def mirror_settings(url, public_key):
