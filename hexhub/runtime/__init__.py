@@ -1,1 +1,1 @@
-"""Services of one process: tasks, shared work, password hashing threads and memory."""
+"""What any process needs: tasks, logs, outbound connections and this machine's nodes."""

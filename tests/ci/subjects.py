@@ -8,14 +8,14 @@ DIRECTORIES = {
     "cluster": ("cluster", "operator_model", "hexhub/health", "hexhub/node"),
     "deploy": ("deploy",),
     "mirror": ("hexhub/mirror", "hexhub/services/repositories", "end_to_end/journey"),
-    "operations": (
-        "hexhub/cli",
-        "hexhub/monitoring/findings",
-        "hexhub/monitoring/metrics",
-        "hexhub/runtime/telemetry",
-    ),
+    "operations": ("hexhub/cli", "hexhub/monitoring", "hexhub/runtime/telemetry"),
     "setup": ("hexhub/snippets", "end_to_end/journey"),
-    "storage": ("hexhub/backup", "hexhub/storage", "operator_model"),
+    "storage": (
+        "hexhub/backup",
+        "hexhub/storage",
+        "hexhub/services/object_copying",
+        "operator_model",
+    ),
     "tooling": ("bench", "ci", "scripts", "support"),
     "upgrade": ("upgrade",),
 }

@@ -25,8 +25,8 @@ USES_SYSTEM_TIME = {
     "http/request_log.py": "runs in reader processes",
     "http/response_cache/lookup.py": "runs in reader processes",
     "storage/disk/local.py": "compares with file times",
-    "tasks/garbage_collection.py": "compares with file times",
-    "tasks/table_integrity.py": "compares with the store's time",
+    "services/garbage_collection/garbage_collection.py": "compares with file times",
+    "services/integrity/table_integrity.py": "compares with the store's time",
 }
 PATCHED_CONSTANTS = {
     # Commands have no hub.

@@ -139,10 +139,11 @@ class Checkout:
         (self.root / "hexhub").mkdir()
         for name in (
             "__init__.py",
-            "local/__init__.py",
-            "local/control_socket.py",
+            "runtime/__init__.py",
+            "runtime/local/__init__.py",
+            "runtime/local/control_socket.py",
             "errors.py",
-            "local/nodes.py",
+            "runtime/local/nodes.py",
         ):
             there = self.root / "hexhub" / name
             there.parent.mkdir(exist_ok=True)

@@ -1,7 +1,7 @@
 """Permanent removal of releases and packages by an administrator.
 
 A removed name or version stays reserved. Each removal records the objects that every node then
-deletes (tasks/removed_objects.py). It counts as a revocation, so it waits for read replicas and
+deletes (`removed_objects.py`). It counts as a revocation, so it waits for read replicas and
 reports the unreachable members.
 """
 
