@@ -1,4 +1,4 @@
-"""Previews which cached upstream packages a change to the name rules withholds.
+"""Reports which cached upstream packages a change to the name rules withholds.
 
 Builds depend on a cached package, so forms ask for confirmation, and commands name it.
 """
@@ -8,10 +8,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime
 from fnmatch import fnmatchcase
 
+from hexhub.actions.catalog import typed_packages
 from hexhub.derived import time_slices
-from hexhub.domain.rules import package_sources
+from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog.typed_packages import Intent
+from hexhub.domain.core import change_notices
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import NoticeKind
+from hexhub.domain.core.typed_names import Match, with_suggestions
+from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import Claims, PackageSource
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
@@ -65,6 +73,23 @@ async def withheld_by_reservations(hub: Hub, patterns: Sequence[str]) -> dict[st
         withheld[pattern] = [c.name for c in found if _withholds(c, replace(c, protected=True))]
         await asyncio.sleep(0)
     return withheld
+
+
+async def reserve(
+    hub: Hub, origin: Origin, pattern: str, withholds: Sequence[str], now: datetime
+) -> Match:
+    """Reserve a valid pattern, and warn if it probably misses a cached package."""
+    await hub.store.transact(upstream_names.reserve, origin, pattern, now)
+    match = Match([f"{PUBLIC}/{name}" for name in withholds])
+    (found,) = await typed_packages.resolve_all(
+        hub, viewers.UNRESTRICTED, [(PUBLIC, pattern, Intent.SEARCH_OR_BLOCK)]
+    )
+    # A reservation usually precedes its package, so only a near miss is worth a warning.
+    if not withholds and (likely := [each for each in found.suggestions if each.is_mirrored]):
+        match.suggestions += map(str, likely)
+        text = with_suggestions("The reservation withholds no cached package", likely)
+        change_notices.warn(NoticeKind.RULE_EFFECT, text)
+    return match
 
 
 async def withheld(hub: Hub) -> list[str]:

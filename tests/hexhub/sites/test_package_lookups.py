@@ -30,6 +30,7 @@ EXCEPTIONS = {
     "actions/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",
     "actions/hub_config/apply_warnings.py _review_packages": "only hub administrators apply",
     "actions/rules/advisory_effects.py _affected_releases": "only hub administrators import",
+    "actions/rules/name_changes.py reserve": "only hub administrators reserve names",
     "actions/rules/rule_effects.py _advisory_ids": "only hub administrators manage rules",
     "actions/rules/rule_effects.py _resolve": "only hub administrators manage rules",
     "actions/rules/rule_effects.py _known_versions": "only hub administrators manage rules",

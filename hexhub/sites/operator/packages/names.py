@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from hexhub.actions.catalog import typed_packages
 from hexhub.actions.rules import name_changes
-from hexhub.domain.accounts import viewers
-from hexhub.domain.catalog.typed_packages import Intent
-from hexhub.domain.core import change_notices
-from hexhub.domain.core.change_notices import NoticeKind
-from hexhub.domain.core.typed_names import Match, with_suggestions
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -116,16 +110,9 @@ async def reserve(call: Call, *, pattern: str) -> object:
     """Reserve names by a pattern."""
     pattern = upstream_names.parse_pattern(pattern)
     withholds = await name_changes.withheld_by_reservation(call.hub, pattern)
-    await call.hub.store.transact(upstream_names.reserve, operator_origin(call), pattern, call.now)
-    match = Match([f"{PUBLIC}/{name}" for name in withholds])
-    (found,) = await typed_packages.resolve_all(
-        call.hub, viewers.UNRESTRICTED, [(PUBLIC, pattern, Intent.SEARCH_OR_BLOCK)]
+    match = await name_changes.reserve(
+        call.hub, operator_origin(call), pattern, withholds, call.now
     )
-    # A reservation usually precedes its package, so only a near miss is worth a warning.
-    if not withholds and (likely := [each for each in found.suggestions if each.is_mirrored]):
-        match.suggestions += map(str, likely)
-        text = with_suggestions("The reservation withholds no cached package", likely)
-        change_notices.warn(NoticeKind.RULE_EFFECT, text)
     return {"pattern": pattern, "withholds": withholds} | asdict(match)
 
 

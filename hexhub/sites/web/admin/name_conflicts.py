@@ -92,8 +92,9 @@ async def reserve(call: Call) -> StreamResponse:
     """Reserve names by a pattern."""
     try:
         pattern = upstream_names.parse_pattern(form_text(call, "pattern"))
-        _confirm_withheld(call, await name_changes.withheld_by_reservation(call.hub, pattern))
-        await call.hub.store.transact(upstream_names.reserve, call.origin, pattern, call.now)
+        withholds = await name_changes.withheld_by_reservation(call.hub, pattern)
+        _confirm_withheld(call, withholds)
+        await name_changes.reserve(call.hub, call.origin, pattern, withholds, call.now)
     except Invalid as error:
         return _names(call, form_errors.field_messages(error.errors))
     return pages.redirect("/admin/names")

@@ -472,6 +472,7 @@ ROWS = [
         [
             *commands("package reserve jsaon"),
             ("admin_api", "POST /names/reserved", {"pattern": "jsaon"}),
+            ("form", "/admin/names/reserve", {"pattern": "jsaon"}),
         ],
         given=[cache_jason],
     ),
