@@ -41,7 +41,7 @@ class Package(Record, kw_only=True):
     unchecked_at: datetime | None = None
     """When it was submitted, if the name could not be checked then."""
     yields: bool = False
-    """Whether the name was published unchecked, and the upstream turned out to have had it first."""
+    """Whether a later check found an older upstream package of this name, which takes precedence."""
     meta: PackageMeta = msgspec.field(default_factory=PackageMeta)
     trusted_only: bool = False
     """Whether only trusted publishers may release it."""

@@ -1,11 +1,11 @@
-"""Declares every table, and every key of the settings table, as exported or excluded.
+"""Lists the security-relevant data that an export omits.
 
-Tests reject an undeclared table or key, and compare the exported rows after a round trip.
+The round trip test declares every other table and setting, and rejects an undeclared one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -16,30 +16,6 @@ from hexhub.domain.operations import mirror_settings
 
 Stored: TypeAlias = type[Record] | str
 """A table, or a key of the settings table."""
-
-EXPORTED: Mapping[Stored, tuple[str, ...]] = {
-    s.AcceptedAdvisory: ("accepted_by", "accepted_at"),
-    s.AllowedName: (),
-    s.AllowedSource: (),
-    s.ExpectedMember: (),
-    s.GroupMapping: (),
-    s.Hook: ("id", "name", "url_from", "secrets", "old_until", "made_by"),
-    s.Issuer: (),
-    s.Membership: (),
-    s.NamedUpstream: ("key_from",),
-    s.Organization: (),
-    s.Policy: (),
-    s.Publisher: ("id", "pinned", "acts_for", "created_by", "privileged"),
-    s.PublishingRules: ("lower_to", "agreed", "preconfigured"),
-    s.Quota: ("used_bytes", "used_packages"),
-    s.ReservedName: (),
-    s.Retention: ("ran_at", "preconfigured"),
-    s.Rule: (),
-    s.SsoExemption: (),
-    "notice": (),
-    "sso_requirement": (),
-}
-"""With the fields that a round trip does not preserve, besides `created_at` and `updated_at`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,94 +86,6 @@ REPORTED = (
     Exclusion("pinned source checksums", (s.SourceFile,)),
 )
 """The exclusions that affect security. A new hub behaves differently without them."""
-
-UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
-    "sessions and tokens": (
-        s.AuthorizationCode,
-        s.DeviceCode,
-        s.FormerMember,
-        s.KeyUse,
-        s.Link,
-        s.PendingSignUp,
-        s.Revocations,
-        s.Session,
-        s.SessionUse,
-        s.SpentToken,
-        s.Token,
-        "hashing_key",
-    ),
-    "the mirror's cache": (
-        s.CachedFile,
-        s.CachedFileUse,
-        s.DiscardedFill,
-        s.FillFailure,
-        s.MirrorTransfer,
-        s.AbsentFile,
-        s.PrefetchedFile,
-        s.ReleaseFacts,
-        s.SourceRepository,
-        s.UpstreamRemoval,
-        "fill_stop",
-    ),
-    "uploaded lock files": (
-        s.ProjectDigest,
-        s.ProjectFile,
-        s.ProjectFindings,
-        s.ProjectLeftover,
-        s.ProjectLock,
-        s.ProjectRelease,
-    ),
-    "short URLs": (s.ShortUrl,),
-    "logs and statistics": (
-        s.AuditRecord,
-        s.Delivery,
-        s.DailyUsage,
-        s.DownloadGap,
-        s.DownloadRecord,
-        s.DownloadTotal,
-        s.Downloads,
-        s.Mail,
-        s.SecretScan,
-        s.SignInFailures,
-        s.SsoBlock,
-        s.SsoReminder,
-        s.StagedResult,
-        "first_release",
-        "keys_told_until",
-        "transparent_use",
-        "unattended",
-    ),
-    "the state of jobs, applies, storage and backups": (
-        s.AppliedFile,
-        s.AppliedPart,
-        s.ApplyStep,
-        s.Job,
-        s.MemberSettings,
-        s.OperationLock,
-        s.PendingOperation,
-        s.SetUpChange,
-        s.SetUpPart,
-        "backup_lease",
-        "backup_voters",
-        "backups",
-        "copied_at",
-        "copied_tables",
-        "ownership_backups",
-        "ownership_location",
-        "ownership_lost_until",
-        "ownership_storage",
-        "problem_alerts",
-        "sso_first_period",
-        "sso_providers",
-        "sso_requirement_changes",
-        "sso_retired_providers",
-        "stale_at",
-        "storage_locations",
-        "storage_migration",
-        "takeover",
-    ),
-}
-"""The other exclusions, by their label in the manual."""
 
 
 def list_used_exclusions(view: View) -> list[str]:

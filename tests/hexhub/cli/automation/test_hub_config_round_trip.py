@@ -15,11 +15,12 @@ from hexhub import schema as s
 from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config.config_items import KINDS
-from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTED
+from hexhub.domain.hub_config.table_exports import REPORTED
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.storage.ownership import ledger
 from tests.hexhub.cli.automation.config_files import CHAT, KEY, write_config
+from tests.hexhub.cli.automation.exported_tables import EXPORTED, UNREPORTED
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.support.source_registry import PEM
@@ -182,7 +183,7 @@ def test_every_table_and_setting_is_declared_once():
     declared = [*EXPORTED, *(stored for each in REPORTED for stored in each.stored)]
     declared += [stored for each in UNREPORTED.values() for stored in each]
     existing = ({table.record for table in s.schema} - {s.Setting}) | written_settings()
-    assert set(declared) == existing, "update hexhub/domain/hub_config/table_exports.py"
+    assert set(declared) == existing, "update exported_tables.py or table_exports.REPORTED"
     assert len(declared) == len(existing)
 
 

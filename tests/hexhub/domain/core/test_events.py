@@ -22,7 +22,7 @@ SOURCE = Path(hexhub.__file__).parent
 def literals() -> set[str]:
     """Texts of the source that look like a kind of event."""
     found = set()
-    for folder in ("domain", "sites", "tasks", "node"):
+    for folder in ("domain", "sites", "actions", "services", "node"):
         for path in (SOURCE / folder).rglob("*.py"):
             for node in ast.walk(ast.parse(path.read_text("utf-8"))):
                 if isinstance(node, ast.Constant) and isinstance(node.value, str):
