@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 
 import pytest
 from click.testing import CliRunner
@@ -96,6 +97,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
         each.release for each in upgrade_preview.actions_after(releases.PREVIOUS_VERSION)
     }
     assert (f"actions for {__version__}" in text) == bool(with_actions)
+    assert "These results were wrong" in text
     assert "](" not in text
     assert text.count("deny denied") == 1
     assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)
@@ -120,9 +122,23 @@ def test_actions_before_the_upgrade_are_marked_and_listed_first():
     assert "If you use" not in {each.condition for each in actions}
 
 
+def printed(release):
+    notes = dict(upgrade_preview.notes_after("0"))
+    return "\n".join(upgrade_preview._describe_notes(release, notes[release]))
+
+
+@pytest.mark.parametrize(
+    ("release", "notes"), [*upgrade_preview.notes_after("0")], ids=lambda text: text[:6]
+)
+def test_every_word_of_a_release_is_printed(release, notes):
+    without_heads = re.sub(r"(?m)^\|.*\n\|---.*$", "", notes).replace(" |", " ").replace("\n|", " ")
+    words = iter(printed(release).split())
+    assert [word for word in without_heads.split() if word not in words] == []
+
+
 def test_the_actions_of_this_release_are_printed_as_plain_text(monkeypatch):
     monkeypatch.setattr(upgrade_preview, "__version__", "0.8.0")
-    text = "\n".join(upgrade_preview._describe_actions([*upgrade_preview.actions_after("0.7.0")]))
+    text = printed("0.8.0")
     assert ("actions for 0.8.0" in text, "- Scheduled backups" in text) == (True, True)
     assert "](" not in text
 

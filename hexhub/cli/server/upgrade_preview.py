@@ -10,7 +10,6 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from importlib import resources
-from itertools import groupby
 
 import msgspec
 
@@ -51,7 +50,7 @@ class RequiredAction:
 
 
 def show_preview(options: Options, as_json: bool) -> None:
-    """Print the migrations, the blocked releases and the required actions."""
+    """Print the migrations, the blocked releases and the upgrade notes."""
     config = options.config if options.local.service else options.read_config()
     check_extra(config.storage_type, config.backup_dir)
     directory = config.data_dir / "cluster"
@@ -68,20 +67,21 @@ def show_preview(options: Options, as_json: bool) -> None:
         restore_ownership(directory)  # opening the tables can create lock files
     # The data does not record the release that last ran, so this is a lower bound.
     installed = max(first, cluster_version.oldest_release(found.schema), key=release_order)
-    actions = list(actions_after(installed))
+    notes = dict(notes_after(installed))
     lines = [
         f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
         f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
         "\n".join(_describe_migration(found)) or "no migration is needed",
         *_describe_releases(releases),
         *([MEMBER_NOTE] if len(found.members) > 1 else []),
-        *_describe_actions(actions),
+        *(line for each in notes.items() for line in _describe_notes(*each)),
     ]
     effects = {
         "changes": found.changes,
         "blocked_releases": releases.blocked,
         "unchecked_releases": releases.unchecked,
-        "actions": actions,
+        "actions": list(actions_after(installed)),
+        "upgrade_notes": notes,
     }
     show(asdict(found) | msgspec.to_builtins(effects), as_json, "\n".join(lines))
 
@@ -108,18 +108,29 @@ async def _evaluate_rules(config: Config, view: View) -> Preview:
         return await blocked_preview.preview(view, read, trust, SYSTEM_CLOCK.now())
 
 
-def actions_after(installed: str) -> Iterator[RequiredAction]:
-    """Read the actions of every later release from the manual, as plain text."""
+def notes_after(installed: str) -> Iterator[tuple[str, str]]:
+    """Read the section of every later release from the manual, without links or emphasis."""
     page = (resources.files("hexhub") / "manual_pages" / PAGE).read_text("utf-8")
     page = re.sub(r"\[([^][]+)\]\([^()]+\)", r"\1", page).replace("**", "")
     for section in page.split("\n## "):
-        heading = section.partition("\n")[0]
+        heading, _, text = section.partition("\n")
         release = heading.removeprefix("Upgrade to ")
         if release != heading and release_order(release) > release_order(installed):
-            for table in re.findall(r"(?m)(?:^\|.*\n?)+", section):
-                head, _, *rows = (line.strip("| ").split(" | ") for line in table.splitlines())
-                prefix = "Before: " if head[1].startswith("Before") else ""
-                yield from (RequiredAction(release, row[0], prefix + row[1]) for row in rows)
+            yield release, text.strip()
+
+
+def actions_after(installed: str) -> Iterator[RequiredAction]:
+    """Yield the rows of every later release's tables."""
+    for release, text in notes_after(installed):
+        for table in re.findall(r"(?m)(?:^\|.*\n?)+", text):
+            head, *rows = _cells(table)
+            prefix = "Before: " if head[1].startswith("Before") else ""
+            yield from (RequiredAction(release, row[0], prefix + row[1]) for row in rows)
+
+
+def _cells(table: str) -> list[list[str]]:
+    head, _, *rows = (line.strip("| ").split(" | ") for line in table.splitlines())
+    return [head, *rows]
 
 
 def _describe_migration(found: Plan) -> Iterator[str]:
@@ -164,13 +175,22 @@ def _table(releases: list[CachedRelease]) -> Iterator[str]:
         yield f"and {len(releases) - SHOWN_MAX} more, which --json lists"
 
 
-def _describe_actions(actions: list[RequiredAction]) -> Iterator[str]:
-    for release, rows in groupby(actions, lambda each: each.release):
-        if release != __version__:
-            yield f"if you upgrade from before {release}, also complete its actions in docs/{PAGE}"
+def _describe_notes(release: str, text: str) -> Iterator[str]:
+    wrap = partial(textwrap.wrap, width=100, break_on_hyphens=False, break_long_words=False)
+    if release == __version__:
+        yield f"\nactions for {release}, from docs/{PAGE}:"
+    else:
+        yield f"\nif you upgrade from before {release}, also complete its actions in docs/{PAGE}:"
+    for block in text.split("\n\n"):
+        yield ""
+        if not block.startswith("|"):
+            for line in block.splitlines():
+                yield from wrap(line, subsequent_indent="  " * line.startswith("- "))
             continue
-        yield f"\nactions for {release}, from docs/{PAGE}. If you use:"
-        for each in rows:
-            yield f"- {each.condition}"
-            lines = textwrap.wrap(each.action, 96, break_on_hyphens=False)
-            yield from (f"    {line}" for line in lines)
+        head, *rows = _cells(block)
+        yield f"{head[1]}, {head[0].lower()}:"
+        for condition, *cells in rows:
+            yield f"- {condition}"
+            labels = ["", *(f"{each}: " for each in head[2:])]
+            for label, cell in zip(labels, cells, strict=False):
+                yield from wrap(label + cell, initial_indent="    ", subsequent_indent="    ")
