@@ -122,6 +122,27 @@ async def test_an_administrators_own_publisher_stops_despite_a_co_owner(node, sh
     assert json.loads((await node("sso", "status", "--json")).out)["stopped_publishers"]
 
 
+@pytest.mark.parametrize("acts_for", ["user:mara", ""], ids=["earlier-release", "before-package"])
+@pytest.mark.parametrize("change", ["removal", "demotion", "transfer"])
+async def test_an_administrators_unused_publisher_stops_with_the_ownership(
+    node, mara, shared, change, acts_for
+):
+    def attribute_to_zoe(tx):
+        (row,) = tx.scan(Publisher)
+        tx.put(msgspec.structs.replace(row, created_by="user:zoe", acts_for=acts_for))
+
+    await node.hub.hub.store.transact(attribute_to_zoe)
+    owners = "/api/packages/side/owners"
+    if change == "removal":
+        response = await mara.delete(f"{owners}/zoe")
+    elif change == "demotion":
+        response = await mara.put(f"{owners}/zoe", {"level": "maintainer"})
+    else:
+        response = await mara.put(f"{owners}/mara", {"level": "full", "transfer": True})
+    assert response.status == 204
+    assert "zoe" in (await shared.exchange()).value["message"]
+
+
 async def test_a_transfer_does_not_give_a_stopped_publisher_to_the_organization(node, ci, mara):
     body = {"level": "full", "transfer": True}
     assert (await mara.put("/api/packages/side/owners/acme", body)).status == 204
