@@ -69,7 +69,7 @@ groups:
           and on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/reference/read-replicas.md#disconnected-replicas"}
+        annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/operations/read-replicas.md#disconnected-replicas"}
       - alert: HexHubErrors
         expr: >-
           sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub",route!~"/health.*",status=~"5.."}[5m]))
@@ -92,7 +92,7 @@ groups:
       - alert: HexHubTablesDiffer
         expr: hexhub_tables_differing_members{job="hexhub"} > 0
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/reference/storage-verification.md#members-with-different-rows"}
+        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/operations/storage-verification.md#members-with-different-rows"}
       - alert: HexHubTablesUnchecked
         expr: >-
           hexhub_tables_unchecked_members{job="hexhub"} > 0

@@ -29,7 +29,7 @@ def build_body(hook: Hook, delivery: Delivery, record: AuditRecord, url: str) ->
 
 
 def build_event(delivery: Delivery, record: AuditRecord, url: str, link: str) -> dict[str, object]:
-    """Build the JSON event described in docs/reference/notifications.md."""
+    """Build the JSON event described in docs/webhooks.md."""
     kind, _, name = record.by.partition(":")
     return {
         "type": record.action,

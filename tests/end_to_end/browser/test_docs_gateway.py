@@ -11,7 +11,7 @@ from tests.end_to_end.support import balancers
 from tests.ports import free_port
 from tests.support.node import ROOT, RunningNode
 
-MANUAL = (ROOT / "docs/reference/reverse-proxy.md").read_text()
+MANUAL = (ROOT / "docs/operations/reverse-proxy.md").read_text()
 DOCS_PATHS, CLIENT_PATHS = re.findall(r"^ +(\^.*)", MANUAL, re.MULTILINE)
 GATEWAY = """gateway {
 	@stranger {

@@ -16,25 +16,32 @@ allowed-sources:
   verification-and-retention: reference/allowed-sources#verification-and-retention
   your-own-insteadof-rules: reference/allowed-sources#your-own-insteadof-rules
 api-keys:
-  expired-and-revoked-keys: reference/api-keys#expired-and-revoked-keys
+  api-key-and-oauth-reference: api-keys
+  duplicate-names: api-keys#rotate-a-key
   expiry: api-keys#set-a-keys-expiry
-  oauth-applications: reference/api-keys#oauth-applications
-  permissions: reference/api-keys#permissions
+  keys-for-named-packages: api-keys#limit-a-key-to-named-packages
   presets: api-keys#choose-a-keys-permissions-with-a-preset
-  token-exchange: reference/api-keys#token-exchange
 approvals:
-  admission-checks: reference/approvals#admission-checks
-  approve-with-the-api-or-cli: reference/approvals#approve-with-the-api-or-cli
-  limits: reference/approvals#limits
-  manage-mappings: reference/approvals#manage-mappings
+  approval-reference: approvals
+  independent-approvals: approvals#identify-ci-users
   publish: approvals#publish-a-release-for-approval
+  required-number: approvals#require-approvals
+  requirements-for-waiting: approvals#wait-for-approval
+  staged-releases: approvals#publish-a-release-for-approval
 assistants:
-  protocol-and-limits: reference/assistants#protocol-and-limits
-  references-in-read_docs: reference/assistants#references-in-read_docs
-  tools: reference/assistants#tools
+  mcp-reference: assistants
+  oauth-client-registration: assistants#sign-in-with-oauth
 audit-log:
-  hash-format: reference/audit-log#hash-format
-  limits: reference/audit-log#audit-log-limits
+  audit-export-formats: audit-log#filter-and-export
+  audit-log-and-download-history-reference: audit-log
+  audit-log-filters: audit-log#filter-and-export
+  audit-log-limits: audit-log#filter-and-export
+  download-filters: download-history#find-who-downloaded-a-release
+  download-history-limits: download-history#download-history-limits
+  download-records: download-history#download-records
+  download-visibility: download-history#download-visibility
+  hash-format: audit-log#verify-the-hash-chain
+  limits: audit-log#filter-and-export
 clients:
   ci: clients#fetch-private-packages-in-ci
   client-setup-mix-rebar3-and-gleam: clients
@@ -46,7 +53,7 @@ clients:
   erlangmk: reference/clients#erlangmk
   github-actions: publishing#github-actions
   gitlab-ci: publishing#gitlab-ci
-  gleam: reference/gleam#use-the-hub-as-gleams-mirror
+  gleam: gleam#use-the-hub-as-gleams-mirror
   http-proxy: reference/clients#http-proxy
   laptop: developers#set-up-your-laptop
   limits-of-the-selector: reference/clients#limits-of-the-selector
@@ -80,8 +87,7 @@ configuration-as-code:
 contributing/benchmarks:
   other-benchmarks: contributing/benchmarks#run-the-benchmarks
 dependency-bots:
-  hubs-without-an-upstream: reference/dependency-bots#hubs-without-an-upstream
-  tested-versions: reference/dependency-bots#tested-versions
+  renovate-and-dependabot-reference: dependency-bots
 developers:
   dependencies-of-a-private-package: reference/clients#dependencies-of-a-private-package
   developer-guide-fetch-and-publish-packages: developers
@@ -96,24 +102,23 @@ developers:
   set-up-ci: clients#fetch-private-packages-in-ci
   umbrella-projects: reference/clients#umbrella-projects
 download-history:
-  limits: reference/audit-log#download-history-limits
-  records: reference/audit-log#download-records
+  limits: download-history#download-history-limits
+  records: download-history#download-records
   retention: download-history#change-the-retention-period
   search-the-history: download-history#find-who-downloaded-a-release
-  visibility: reference/audit-log#download-visibility
+  visibility: download-history#download-visibility
 email:
   announcements: email#show-an-announcement-to-all-users
-  delivery-and-retries: reference/notifications#email-delivery-and-retries
+  delivery-and-retries: email#email-does-not-arrive
   notification-preferences: email#turn-email-notifications-on-or-off
 gleam:
-  limits: reference/gleam#limits
-  lock-checks-downloads-and-retention: reference/gleam#lock-checks-downloads-and-retention
+  git-credentials-and-netrc: gleam#store-an-api-key
+  gleam-reference: gleam
   use-packages-in-an-application: gleam#use-a-private-library-in-a-project
 hosted-docs:
-  access-to-private-documentation: reference/hosted-docs#access-to-private-documentation
-  images-and-guides-in-a-readme: reference/hosted-docs#images-and-guides-in-a-readme
-  isolation: reference/hosted-docs#isolation
-  links-between-packages: reference/hosted-docs#links-between-packages
+  access-to-private-documentation: hosted-docs#share-a-link-to-private-documentation
+  archive-urls-and-size-limits: hosted-docs#publish-or-update-documentation
+  hosted-documentation-reference: hosted-docs
   publish-documentation: hosted-docs#publish-or-update-documentation
   search: search#find-a-function-module-or-guide
 mirror:
@@ -196,14 +201,16 @@ operations/cluster:
   settings-that-the-installer-writes: reference/cluster#settings-that-the-installer-writes
   status-and-health: operations/cluster#check-the-clusters-status
 operations/docker:
-  run-compose-behind-another-proxy: reference/reverse-proxy#run-compose-behind-another-proxy
+  run-compose-behind-another-proxy: operations/reverse-proxy#run-compose-behind-another-proxy
 operations/install:
-  customize-the-unit: reference/install#customize-the-unit
-  environment-file: reference/install#environment-file
+  customize-the-unit: operations/install#customize-the-unit
+  environment-file: operations/install#environment-file
+  installation-reference: operations/install
+  macos: operations/install#macos
   publish-a-first-package-from-a-script: operations/install#publish-and-fetch-a-private-package
   schema-and-upgrade-checks: reference/upgrade-notes#schema-and-upgrade-checks
-  systemd: reference/install#systemd
-  worker-processes: reference/install#worker-processes
+  systemd: operations/install#systemd
+  worker-processes: operations/install#worker-processes
 operations/kubernetes:
   client-ip-addresses: reference/kubernetes#client-ip-addresses
   configuration-as-code: reference/kubernetes#configuration-as-code
@@ -228,27 +235,24 @@ operations/leaked-credentials:
   remove-a-vendors-release-from-projects: reference/leaked-credentials#remove-a-vendors-release-from-projects
   search-by-credential-identity: reference/leaked-credentials#search-by-credential-identity
 operations/load-balancers:
-  haproxy: reference/load-balancers#haproxy
-  health-checks: reference/load-balancers#health-checks
-  host-names-and-dns: reference/load-balancers#host-names-and-dns
-  limits: reference/load-balancers#limits
-  nginx: reference/load-balancers#nginx
-  package-affinity: reference/load-balancers#package-affinity
-  routing-and-failover: reference/load-balancers#routing-and-failover
-  timeouts: reference/load-balancers#timeouts
-  uploads: reference/load-balancers#uploads
+  load-balancer-reference: operations/load-balancers
+  traefik-limits: operations/traefik#balance-a-cluster-with-traefik
 operations/migration:
-  imported-releases: reference/migration#imported-releases
+  import-reference: operations/migration
+  repeated-imports: operations/migration#resume-or-repair-an-import
+  requests-to-the-source: operations/migration#import-from-a-hex-server
+  verification-and-comparison: operations/migration#import-report
 operations/package-export:
-  security-facts: reference/package-export#security-facts
+  directory-layout: operations/package-export#export-packages
+  package-export-reference: operations/package-export
+  update-rules: operations/package-export#update-or-resume-an-export
 operations/production:
-  compromised-root-ca: reference/reverse-proxy#compromised-root-ca
+  compromised-root-ca: operations/reverse-proxy#compromised-root-ca
 operations/read-replicas:
-  disconnected-replicas: reference/read-replicas#disconnected-replicas
-  limits: reference/read-replicas#limits
-  monitoring: reference/read-replicas#monitoring
-  object-storage: reference/read-replicas#object-storage
-  reset-replicas-after-a-restore: reference/read-replicas#reset-replicas-after-a-restore
+  client-urls: operations/read-replicas#client-setup
+  consistency: operations/read-replicas#consistency-and-load-balancers
+  read-replica-reference: operations/read-replicas
+  role-changes-and-expiry: operations/read-replicas#promote-and-demote
 operations/remote-administration:
   automation: operations/remote-administration#run-commands-from-ci
   command-availability: reference/remote-administration#command-availability
@@ -258,16 +262,18 @@ operations/remote-administration:
   revoked-access-during-a-job: reference/remote-administration#revoked-access-during-a-job
   stored-credentials: reference/remote-administration#stored-credentials
 operations/reverse-proxy:
-  ssrf-protection: reference/reverse-proxy#ssrf-protection
-  use-a-sign-in-gateway: reference/reverse-proxy#use-a-sign-in-gateway
+  outbound-connections: operations/reverse-proxy#outbound-proxy-and-custom-ca
+  tls-and-proxy-reference: operations/reverse-proxy
 operations/secret-rotation:
-  between-rotation-and-restart: reference/key-rotation#between-rotation-and-restart
-  downtime: reference/key-rotation#downtime-of-a-root-secret-rotation
-  repair-values-that-cannot-be-decrypted: reference/key-rotation#repair-values-that-cannot-be-decrypted
+  between-rotation-and-restart: operations/secret-rotation#rotate-manually
+  downtime: operations/secret-rotation#downtime-of-a-root-secret-rotation
+  limits-of-a-signing-key-rotation: operations/signing-key-rotation#rotate-the-key
+  restore-an-earlier-backup: operations/signing-key-rotation#restore-an-earlier-backup
+  root-secret-sources: operations/secret-rotation#rotate-the-root-secret
+  secret-and-key-rotation-reference: operations/secret-rotation
+  verify-earlier-attestations: operations/signing-key-rotation#verify-earlier-attestations
 operations/signing-key-rotation:
-  limits: reference/key-rotation#limits-of-a-signing-key-rotation
-  restore-an-earlier-backup: reference/key-rotation#restore-an-earlier-backup
-  verify-earlier-attestations: reference/key-rotation#verify-earlier-attestations
+  limits: operations/signing-key-rotation#rotate-the-key
 operations/storage:
   bucket-outages: reference/storage#bucket-outages
   concurrent-changes: reference/storage#concurrent-changes
@@ -279,17 +285,15 @@ operations/storage:
   tables-that-grow: reference/storage#tables-that-grow
   versioned-buckets: reference/storage#versioned-buckets
 operations/storage-verification:
-  automatic-checks: reference/storage-verification#automatic-checks
-  background-scrub: reference/storage-verification#background-scrub
-  claim-the-storage: reference/storage-verification#claim-the-storage
-  damaged-tables: reference/storage-verification#damaged-tables
-  failed-snapshot-transfers: reference/storage-verification#failed-snapshot-transfers
-  members-with-different-rows: reference/storage-verification#members-with-different-rows
-  safety-limit: reference/storage-verification#safety-limit
+  claim-the-storage: operations/storage-verification#resume-halted-or-disabled-garbage-collection
+  data-integrity-reference: operations/storage-verification
+  garbage-collection-conditions: operations/storage-verification#resume-halted-or-disabled-garbage-collection
+  safety-limit: operations/storage-verification#resume-halted-or-disabled-garbage-collection
+  table-checks: operations/storage-verification#check-the-database-tables-for-corruption
   table-integrity: operations/storage-verification#check-the-database-tables-for-corruption
   verify-objects: operations/storage-verification#verify-package-files
 operations/traefik:
-  limits: reference/load-balancers#traefik-limits
+  limits: operations/traefik#balance-a-cluster-with-traefik
 operations/upgrade:
   align-member-settings: reference/upgrade-notes#align-member-settings
   changed-behavior-in-040: reference/upgrade-notes#upgrade-to-040
@@ -309,11 +313,11 @@ operations/upgrade:
   upgrade-to-070: reference/upgrade-notes#upgrade-to-070
   upgrade-to-080: reference/upgrade-notes#upgrade-to-080
 organizations:
-  creating-a-key-with-another-credential: reference/organizations#creating-a-key-with-another-credential
-  derived-credentials: reference/organizations#derived-credentials
-  limits: reference/organizations#limits-of-derived-credentials
+  invitations-and-seats: organizations#invite-a-member
+  limits: organizations#limits-of-derived-credentials
   manage-members: organizations#add-or-remove-a-member
-  public-packages-of-an-organization: reference/organizations#public-packages-of-an-organization
+  organization-reference: organizations
+  public-packages-of-an-organization: organizations#transfer-a-public-package-to-an-organization
 package-rules:
   advisory-size-limits: reference/package-rules#advisory-size-limits
   air-gapped-hubs: reference/package-rules#air-gapped-hubs
@@ -371,18 +375,22 @@ reference/ownership:
   restore-drills: operations/restore-drill#run-a-restore-drill
   staging-hubs: operations/restore-drill#create-a-staging-hub
 retention:
-  api: reference/retention#retention-api
-  limits: reference/retention#retention-runs
-  package-settings-and-data: reference/retention#package-settings-and-data
-  protected-releases: reference/retention#protected-releases
+  api: retention#retention-api
+  effects-of-a-removal: retention#remove-a-release-or-package
+  limits: retention#delete-old-releases-with-a-policy
+  package-moves: retention#move-a-package
   restore-a-release: retention#restore-a-deleted-release
+  retention-and-removal-reference: retention
+  retention-runs: retention#delete-old-releases-with-a-policy
   set-a-policy: retention#delete-old-releases-with-a-policy
 search:
-  limits: reference/search#limits
+  indexed-packages-and-versions: search#search-specific-packages
+  search-reference: search
 secret-scanning:
   choose-a-mode: secret-scanning#block-releases-that-contain-secrets
-  detection-rules: reference/secret-scanning#detection-rules
-  limits: reference/secret-scanning#limits
+  exemption-patterns: secret-scanning#exempt-files
+  public-packages: secret-scanning#block-releases-that-contain-secrets
+  secret-scanning-reference: secret-scanning
 sso:
   account-matching: reference/sso#account-matching
   accounts-and-linking: reference/sso#accounts-and-linking
@@ -402,25 +410,32 @@ sso:
   required-group: sso#restrict-sign-in-to-a-group
   suspension: reference/sso#suspension
 trusted-publishing:
-  claim-matching: reference/trusted-publishing#claim-matching
   configure-trusted-publishing: trusted-publishing#publish-from-github-actions-or-gitlab-ci-without-an-api-key
-  job-permissions: reference/trusted-publishing#job-permissions
-  other-ci-systems: reference/trusted-publishing#other-ci-systems
-  provenance: reference/trusted-publishing#provenance
-  trigger-events: reference/trusted-publishing#trigger-events
+  publishers-in-the-api: trusted-publishing#manage-issuers-and-publishers
+  trusted-publishing-reference: trusted-publishing
+  workload-identity-conditions: trusted-publishing#workload-identity-in-hex-26
 upstream-signing:
-  change-an-upstreams-public-key: reference/upstream-signing#change-an-upstreams-public-key
-  check-the-newest-clients-against-hexpm: reference/upstream-signing#check-the-newest-clients-against-hexpm
-  import-unsigned-files: reference/upstream-signing#import-unsigned-files
-  key-lists-and-freshness-headers: reference/upstream-signing#key-lists-and-freshness-headers
+  change-an-upstreams-public-key: upstream-signing#change-an-upstreams-public-key
+  check-the-newest-clients-against-hexpm: upstream-signing#check-the-newest-clients-against-hexpm
+  effects-of-a-signature-failure: upstream-signing#effects-of-a-signature-failure
+  import-unsigned-files: upstream-signing#import-unsigned-files
+  key-lists-and-freshness-headers: upstream-signing#key-lists-and-freshness-headers
+  scope-of-tls-only-verification: upstream-signing#scope-of-tls-only-verification
+  tested-clients: upstream-signing#tested-clients
   upstream-signing: upstream-signing
+  upstream-signing-reference: upstream-signing
+  vulnerabilities-of-the-fallback-clients: upstream-signing#vulnerabilities-of-the-fallback-clients
 vendor-repositories:
   add-an-upstream: vendor-repositories#add-a-vendors-repository-as-an-upstream
-  caching-prefetch-and-air-gap: reference/vendor-repositories#caching-prefetch-and-air-gap
-  hubyaml: reference/vendor-repositories#hubyaml
-  limits: reference/vendor-repositories#limits
-  name-privacy: reference/vendor-repositories#name-privacy
-  update-an-older-profile: reference/vendor-repositories#update-an-older-profile
+  caching-prefetch-and-air-gap: vendor-repositories#caching-prefetch-and-air-gap
+  connection-test: vendor-repositories#connection-test
+  depend-on-a-vendors-package: vendor-repositories#depend-on-a-vendors-package
+  hubyaml: vendor-repositories#hubyaml
+  limits: vendor-repositories#limits
+  name-privacy: vendor-repositories#name-privacy
+  update-an-older-profile: vendor-repositories#update-an-older-profile
+  urls-signatures-and-keys: vendor-repositories#urls-signatures-and-keys
+  vendor-repository-reference: vendor-repositories
 vulnerability-gate:
   alerts: reference/vulnerability-gate#alerts
   dependencies-that-are-not-checked: reference/vulnerability-gate#dependencies-that-are-not-checked
@@ -433,8 +448,12 @@ vulnerability-gate:
   retention: reference/vulnerability-gate#retention
   unknown-facts: reference/vulnerability-gate#unknown-facts
 webhooks:
-  allowed-destinations: reference/notifications#allowed-destinations
+  announcement-rules: email#show-an-announcement-to-all-users
+  automatic-email-verification: email#email-verification
   commands: webhooks#send-events-to-your-own-endpoint
-  events: reference/notifications#event-filters
-  payload: reference/notifications#payload
-  retries-and-delivery-history: reference/notifications#webhook-retries
+  email-delivery-and-retries: email#email-does-not-arrive
+  event-filters: webhooks#send-events-to-your-own-endpoint
+  events: webhooks#send-events-to-your-own-endpoint
+  retries-and-delivery-history: webhooks#resend-a-failed-delivery
+  webhook-and-email-reference: webhooks
+  webhook-retries: webhooks#resend-a-failed-delivery

@@ -169,7 +169,7 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
 def test_the_manual_verifies_an_attestation_offline(tmp_path, new):
     for program in ("jq", "openssl"):
         require(program)
-    page = (ROOT / "docs/reference/key-rotation.md").read_text("utf-8")
+    page = (ROOT / "docs/operations/signing-key-rotation.md").read_text("utf-8")
     (script,) = re.findall(r"```sh\n(jq .*?)```", page, flags=re.S)
     statement = attestation.encode_statement("é.tar", bytes(32), {})
     (tmp_path / "retired.pem").write_bytes(signing_key.public_key_pem(OLD))

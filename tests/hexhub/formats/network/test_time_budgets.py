@@ -20,6 +20,6 @@ def test_a_read_has_a_long_timeout_exactly_if_its_handler_is_slow():
 
 
 def test_the_manual_lists_each_timeout():
-    page = (Path(__file__).parents[4] / "docs/reference/load-balancers.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/operations/load-balancers.md").read_text()
     declared = {*time_budgets.paths_by_timeout(), time_budgets.READ_ATTEMPT_S}
     assert set(map(int, re.findall(r"\| (\d+) s\b", page))) == declared

@@ -270,7 +270,8 @@ topics:
     create API key, generate key, organization key, CI key, personal key, read-only key, revoke key,
     rotate key, key expiry, expired key, scoped key, 401 unauthorized, authentication failed,
     list keys, delete key, key for one package, publish key, fetch key, last used, shared key,
-    key permissions, key storage, hashed keys, CI key permissions
+    key permissions, key storage, hashed keys, CI key permissions, OAuth application,
+    token exchange, invalid API key
   approvals: >-
     approve, review before publishing, reviewer, staged release, staging, pending release,
     waits for approval, reject, promote, manual gate, separation of duties
@@ -279,7 +280,7 @@ topics:
   audit-log: >-
     history, activity, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
     tamper evident, hash chain, log retention, forward logs, track changes, security events, SOC2,
-    HIPAA, audit
+    HIPAA, audit, who changed
   download-history: who downloaded, who fetched, downloads by key, downloads by user, forensics
   reference/cli: command line, commands, flags, exit codes, man page
   clients: >-
@@ -331,13 +332,15 @@ topics:
   plain-setup: without the script, no setup script, without a profile, manual setup, publish guard
   concepts#profile-or-plain-setup: which setup, choose a setup, commit nothing, without committing
   gleam: >-
-    gleam publish, gleam.toml, manifest.toml, Git dependency, Gleam errors, upload tarball with curl
+    gleam publish, gleam.toml, manifest.toml, Git dependency, Gleam errors,
+    upload tarball with curl, netrc, gleam add
   application-docs: >-
     placeholder release, umbrella docs, docs on every merge, ExDoc for an application, app docs,
     Phoenix application docs, host docs without a package, not a library, internal documentation
   hosted-docs: >-
     docs, HexDocs, ExDoc, private docs, read docs, docs URL, share docs, docs missing, host docs,
-    view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc
+    view docs, docs for older versions, docs access, docs sign-in, publish docs, Gleam docs, EDoc,
+    docs domain, DOCS_HOST, custom domain, docs subdomain
   package-rules#block-dependencies-by-license-such-as-gpl: >-
     license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
   reference/limitations: >-
@@ -352,7 +355,8 @@ topics:
     install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
   complete-mirror: full mirror, mirror all of hex.pm, mirror everything, sync all packages
-  upstream-signing: Hex 2.8, bad signature, RSA cutoff, trust TLS, emSign
+  upstream-signing: >-
+    Hex 2.8, bad signature, RSA cutoff, trust TLS, emSign, key lists, freshness header
   air-gap: air gap, offline hub, sneakernet, isolated network, export bundle
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
@@ -409,13 +413,13 @@ topics:
     reuse name, delete repository, move to another organization, make a private package public
   retention: >-
     delete old releases, clean up, prereleases, expire releases, restore release, save disk space,
-    unused releases, undelete, deleted by accident
+    unused releases, undelete, deleted by accident, undo a deletion
   sso#require-sso-for-api-keys: >-
     SSO requirement, recent SSO sign-in, periodic sign-in, exempt a bot from SSO
   sso#scim-provisioning: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
     automatic accounts, bulk create users
-  search: search docs, find function, find package, dependency docs
+  search: search docs, find function, find package, dependency docs, search index
   secret-scanning: >-
     scan packages for secrets, detect credentials, password in a package, hardcoded, false positive,
     exempt files, gitleaks, TruffleHog, published a secret, key in a package, AWS key,
@@ -428,7 +432,9 @@ topics:
   trusted-publishing: >-
     publish from CI, GitHub Actions, GitLab CI, Forgejo, OIDC, keyless, tokenless,
     without a stored secret, short-lived, workload identity, id-token, publish on tag,
-    automatic publishing, release workflow, without an API key, CI identity, audience, invalid_grant
+    automatic publishing, release workflow, without an API key, CI identity, audience,
+    invalid_grant, provenance, attestation, SLSA, Sigstore, signed packages, supply chain integrity,
+    verify origin, cosign, sign packages
   vulnerability-gate: >-
     scan dependencies, vulnerability scanning, security check, audit dependencies, fail the build,
     check lock file, SARIF, severity, accept an advisory, mix_audit, vulnerable dependencies,
@@ -436,7 +442,7 @@ topics:
   webhooks: >-
     Slack, Microsoft Teams, Discord, Mattermost, chat, notification of new releases, events,
     trigger a build, subscribe, HMAC, trigger CI, notify on publish, webhook signature,
-    delivery failed, integration, Google Chat, Zapier
+    delivery failed, integration, Google Chat, Zapier, payload
   operations/README: >-
     hexhub doctor, server errors, node does not start, unhealthy, not ready, 500, 502 bad gateway,
     503 service unavailable, crash, startup error, server down, internal server error,
@@ -473,7 +479,9 @@ topics:
   operations/leaked-credentials: >-
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
     key in Git, key in a public repository, key in logs, stolen laptop, malicious release
-  operations/load-balancers: HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway
+  operations/load-balancers: >-
+    HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
+    could not resolve address, host not found in upstream
   operations/traefik: Traefik, retry middleware, file provider
   operations/package-export: >-
     static registry, leave HexHub, uninstall, vendor lock-in, exit strategy, take packages with us
@@ -509,7 +517,7 @@ topics:
     HTTPS, certificate, renew certificate, nginx, Caddy, HAProxy, behind a proxy, X-Forwarded-For,
     public URL, host name, subpath, path prefix, expose, plain HTTP, loopback, mTLS,
     change host name, custom domain, 413, body size, port 443, client IP address,
-    wrong URL in links, listens on localhost, mixed content, Let's Encrypt
+    wrong URL in links, listens on localhost, mixed content, Let's Encrypt, SSRF
   operations/backup#incremental-backups-to-s3: off-site backup, continuous backup, bucket
   operations/secret-rotation: SECRET_KEY_BASE, master key, encryption key
   operations/signing-key-rotation: >-
@@ -520,7 +528,7 @@ topics:
     free disk space, compact, where files are stored, storage location, storage limit,
     limit space per organization, move to S3, encryption at rest, KMS, S3 errors, AccessDenied,
     NoSuchBucket, SignatureDoesNotMatch, botocore, local disk, uploaded files, tarball location
-  operations/storage-verification: corrupt tarball, missing objects, damaged files, integrity
+  operations/storage-verification: corrupt tarball, missing objects, damaged files, integrity, scrub
   operations/storage-verification#check-the-database-tables-for-corruption: corrupt database, damaged tables, LMDB, rebuild
   operations/upgrade: >-
     update the hub, new HexHub version, roll back, downgrade, without downtime, schema migration,
@@ -538,13 +546,7 @@ topics:
   reference/clients: >-
     Mix.install, umbrella, mix hex.outdated, mix hex.info, mix hex.search, Erlang.mk, Nix, Heroku,
     buildpack, public packages, non-interactive, transitive dependencies
-  dependency-bots: Renovate, Dependabot, dependency update bot
-  reference/gleam: netrc, gleam add
-  reference/hosted-docs: docs domain, DOCS_HOST, custom domain, docs subdomain
-  reference/search: search index
-  reference/trusted-publishing: >-
-    provenance, attestation, SLSA, Sigstore, signed packages, supply chain integrity, verify origin,
-    cosign, sign packages
+  dependency-bots: Renovate, Dependabot, dependency update bot, pull request
   reference/mirror: >-
     custom upstream, another registry, chain, branch office, removed from hex.pm, left-pad,
     bandwidth, verify upstream packages
@@ -552,12 +554,9 @@ topics:
   reference/mirror#cache-expiry-and-retries: >-
     cache expiry, cache lifetime, TTL, upstream timeout, retries, bandwidth, slow upstream
   reference/mirror#slow-downloads: large tarball, slow link, HEX_HTTP_TIMEOUT, download times out
-  reference/upstream-signing: key lists, freshness header
   reference/allowed-sources: insteadOf, force push, deleted repository
   reference/package-rules#create-a-policy: mix hex.policy, overrides
   reference/accounts#lockout-warnings: save anyway, confirmation
-  reference/api-keys: OAuth application, token exchange, invalid API key
-  reference/notifications: payload
   reference/monitoring: request ID
   operations/cluster-recovery: >-
     replace node, node failure, dead node, quorum, move to another machine, node down,
@@ -567,12 +566,8 @@ topics:
     batches, table growth, transaction limit, growth per year, presigned URL, S3 outage, CDN,
     CloudFront
   reference/kubernetes: OpenShift, IRSA
-  reference/load-balancers: >-
-    504 gateway timeout, could not resolve address, host not found in upstream
-  reference/reverse-proxy: SSRF
   operations/restore-drill: restore drill
   reference/backup: point-in-time restore, PITR
-  reference/storage-verification: scrub
   reference/upgrade-notes: release notes, changelog, breaking changes
 
 # Guides have the weight 1, and rank first. A page's own weight overrides that of its directory.

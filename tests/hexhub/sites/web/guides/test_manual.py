@@ -65,10 +65,13 @@ async def test_released_urls_still_resolve(hub):
         moved = await browser.get(path)
         assert moved.status == 200, name
         assert not anchor or f'id="{anchor}"' in moved.text, name
-    for guide in ("start", "publishing", "private", "mirror", "docs", "api"):
+    for guide in ("start", "publishing", "mirror", "docs", "api"):
         response = await browser.get(f"/help/{guide}")
         assert response.status == 200
         assert hub.hub.url in commands(response), guide
+    response = await browser.get("/help/private")
+    assert response.status == 200
+    assert "hexhub key create ci --org ORGANIZATION" in commands(response)
 
 
 async def test_a_redirect_retains_the_selected_repository(hub):
@@ -87,7 +90,7 @@ async def test_a_former_anchor_links_to_its_section(hub):
 
 
 def test_guides_are_short():
-    """Move conditions, formats and edge cases to docs/reference/."""
+    """A longer subject has its conditions, formats and edge cases in docs/reference/."""
     sizes = {
         name: len(file.read_text("utf-8").split())
         for file in manual.DIRECTORY.rglob("*.md")
@@ -152,8 +155,8 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
     assert re.findall(r"hex.repo add (\w+)", public) == ["zeta"]
 
     private = await member.get("/help/private?repository=hexpm")
-    assert "mix hex.repo add zeta" in commands(private)
-    assert "mix hex.repo set hexpm" not in commands(private)
+    assert "hexhub key create ci --org zeta" in commands(private)
+    assert "hexpm" not in commands(private)
     assert "for the public repository" not in private.text
 
 
