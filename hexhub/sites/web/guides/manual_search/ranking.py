@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
 from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches
-from hexhub.sites.web.guides.manual_search.messages import Messages
+from hexhub.sites.web.guides.manual_search.messages import CONTRIBUTOR_PAGES, Messages
 from hexhub.sites.web.guides.manual_search.query import VERSION, QueryParser, Term
 from hexhub.sites.web.guides.manual_search.topics import TopicScorer
 from hexhub.sites.web.guides.manual_search.vocabulary import Vocabulary
@@ -21,6 +22,7 @@ SCORE_SHARE_MIN = 0.3
 
 TOPIC_WEIGHT = 2.5
 """How much more a term counts in a page's title or topics than in its text."""
+RELEASE_NOTES_PAGE = "reference/upgrade-notes"
 RELEASE_NOTES_HEADING = "Upgrade to "
 RELEASE_NOTES_WEIGHT = 0.5
 """Release notes mention nearly every feature, but explain none."""
@@ -67,6 +69,7 @@ class Searcher:
         for number, (page, _) in enumerate(self._index.sections):
             self._sections_of[page].append(number)
         self._section_weights = _weigh_sections(self._index.sections)
+        self._background = _find_background(self._index.sections)
         self._titles: dict[str, set[int]] = defaultdict(set)
         for number, topic in enumerate(self._index.topics):
             if topic.is_title:
@@ -78,9 +81,12 @@ class Searcher:
         matches = [find_matches(self._index, term) for term in terms]
         pages = self._rank_pages(matches)
         sections = [self._best_section(page, matches) for page in pages]
+        versions = VERSION.findall(text)
+        last = {each for each, release in self._background.items() if release not in versions}
+        sections.sort(key=last.__contains__)
         hits = [self._hit(section, terms) for section in sections]
         if quoting := self._messages.find(text):
-            best = min(quoting, key=lambda each: [*sections, each].index(each))
+            best = min(quoting, key=lambda each: (each in last, [*sections, each].index(each)))
             _promote(hits, self._hit(best, terms))
         if definition := self._definitions.find(text):
             _promote(hits, self._hit(definition.section, terms, definition.excerpt))
@@ -157,3 +163,24 @@ def _weigh_sections(sections: Sequence[tuple[str, Item]]) -> list[float]:
         is_note = page == notes_page or VERSION.search(section.title)
         weights.append(RELEASE_NOTES_WEIGHT if is_note else 1.0)
     return weights
+
+
+def _find_background(sections: Sequence[tuple[str, Item]]) -> dict[int, str]:
+    """Return the sections that rank last, each with the version that exempts it in a query.
+
+    These are the contributor pages, and the upgrade steps of every release but the newest.
+    """
+    found = {
+        number: ""
+        for number, (page, _) in enumerate(sections)
+        if page.startswith(CONTRIBUTOR_PAGES)
+    }
+    releases = {
+        number: version[1]
+        for number, (page, section) in enumerate(sections)
+        if page == RELEASE_NOTES_PAGE and (version := VERSION.search(section.title))
+    }
+    # The newest release is first. The sections after the oldest one apply to every release.
+    for start, end in pairwise([*releases, max(releases, default=0) + 1][1:]):
+        found |= dict.fromkeys(range(start, end), releases[start])
+    return found

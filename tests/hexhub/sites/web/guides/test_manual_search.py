@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import threading
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote
 
@@ -209,6 +210,46 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
     pages |= {name: [Item(name, name, name, "Other text.")] for name in "xyz"}
     hits = Searcher(pages, vocabulary.load(), {}, {}).search("quota")
     assert [hit.ref for hit in hits] == ["disk#a", "upgrade#a"]
+
+
+@pytest.mark.parametrize(
+    ("page", "heading", "query", "is_last"),
+    [
+        ("contributing/benchmarks", "Quota", "quota", True),
+        ("reference/upgrade-notes", "Upgrade to 0.4.0", "quota", True),
+        ("reference/upgrade-notes", "Align settings", "quota", True),
+        ("reference/upgrade-notes", "Upgrade to 0.3.0", "quota", True),
+        ("reference/upgrade-notes", "Upgrade to 0.4.0", "quota 0.4.0", False),
+        ("reference/upgrade-notes", "Upgrade to 0.5.0", "quota", False),
+        ("reference/upgrade-notes", "Dry run", "quota", False),
+    ],
+)
+def test_old_upgrade_steps_and_contributor_pages_rank_last(page, heading, query, is_last):
+    """The page matches better than the guide, so only its kind can put it last."""
+    notes = ["Upgrade to 0.5.0", "Upgrade to 0.4.0", "Align settings", "Upgrade to 0.3.0"]
+    titles = [*notes, "Dry run"] if heading in [*notes, "Dry run"] else [heading]
+    pages = {name: [Item(name, name, name, "Other text.")] for name in [page, *"abcdefgh"]}
+    pages[page] += [
+        Item(page, page, title, "Quota, quota." if title == heading else "Other text.")
+        for title in titles
+    ]
+    pages["disk"] = [Item("disk", "disk", "Disk", "Set a quota to limit the size of one team.")]
+    words = replace(vocabulary.load(), topics={page: ["quota"], "disk": ["team quota"]})
+    hits = Searcher(pages, replace(words, page_weights={}), {}, {}).search(query)
+    assert [hit.ref for hit in hits] == (["disk", page] if is_last else [page, "disk"])
+
+
+async def test_contributor_pages_are_found_after_the_guides():
+    pages = [page_of(hit) for hit in await manual_search.search("tarball checksum")]
+    assert "contributing/protocol/tarball" in pages
+    assert pages == sorted(pages, key=lambda page: page.startswith("contributing/"))
+
+
+async def test_the_size_of_the_complete_mirror_is_found():
+    hit, *_ = await manual_search.search("complete mirror size")
+    page = await manual.page("complete-mirror")
+    (section,) = [each for each in page.sections if each.ref == hit.ref]
+    assert re.search(r"\d+ GB", section.text)
 
 
 async def test_a_release_finds_the_upgrade_guide_and_then_its_notes():
