@@ -122,14 +122,18 @@ def test_public_packages_are_fetched_and_checked(reader: Reader, path: str, labe
 
 @pytest.mark.parametrize(
     ("path", "label"),
-    [("/setup", "One private"), ("/help/start", "Set up your laptop"), ("/help/private", "")],
+    [
+        ("/setup", "One private"),
+        ("/help/start", "Set up your laptop"),
+        ("/help/manual/clients", "Fetch private packages in CI"),
+    ],
 )
 def test_private_packages_are_fetched(reader: Reader, path: str, label: str) -> None:
     name = f"private{path.replace('/', '-')}"
     project = reader.project(name, PRIVATE)
     machine = reader.machine(name, project, HUB_KEY=reader.key)
-    shown = [reader.block(path, label)] if label else reader.shown(path)
-    (setup,) = [each for each in shown if "hex.repo add acme" in each]
+    setup = reader.block(path, label)
+    assert "hex.repo add acme" in setup
 
     # This hub has no upstream, so mix would check hex.pm for a newer Hex.
     reader.paste(machine, f"mix hex.repo set hexpm --url {reader.node.url}", setup, "mix deps.get")
