@@ -35,7 +35,7 @@ pytestmark = [pytest.mark.mix, pytest.mark.subject("clients", "mirror")]
 
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
 AIR_GAP = (ROOT / "docs" / "air-gap.md").read_text()
-START, CLIENTS = "./scripts/cluster.sh start", "mix local.hex"
+START = "./scripts/cluster.sh start"
 RULES = ".venv/bin/hexhub rules advisory high --repository acme"
 PROJECT = (
     "defmodule Consumer.MixProject do\n  use Mix.Project\n"
@@ -144,8 +144,12 @@ def _fetched(machine: Machine, directory: Path | None = None) -> None:
 
 def test_the_firewall_recipe_fetches_dependencies(lab: Lab, hub: Hub) -> None:
     client = lab.client("developer")
-    (lines,) = [text for _, text in blocks(PAGE, "### Behind a firewall") if CLIENTS in text]
-    client.run(lines)
+    setup, rebar3, builds = (
+        re.findall(rf"<!-- snippet: {name} hexpm -->\n```sh\n(.*?)```", PAGE, re.DOTALL)[0]
+        for name in ("mirror", "mirror-rebar3", "mirror-builds")
+    )
+    lines = f"{builds}{setup}mix deps.get\n{rebar3}"
+    client.run(lines.replace("https://hub.example.com", "http://hub:4000"))
     _fetched(client)
     assert (client.directory / "_build/default/lib/trunk/src/trunk.erl").exists()
 
