@@ -1,4 +1,4 @@
-"""Generates the commented-out settings file for `hexhub config init`."""
+"""Generates the settings files of `hexhub config init` and `hexhub service install`."""
 
 from __future__ import annotations
 
@@ -11,18 +11,23 @@ from hexhub.config.reference import GROUPS
 from hexhub.config.settings import Declaration, declared, format_value
 
 _HEAD = """\
-# HexHub settings. To change a setting, uncomment it and edit its value.
+# HexHub settings. {}
 # Environment variables override this file. `hexhub config check` validates it, and
 # `hexhub config show` prints the effective values and their sources.
 """
 
 
-def example(values: Mapping[str, str] | None = None) -> str:
-    """Return a TOML settings file with these TOML `values`, and every default as a comment."""
+def chosen_settings(values: Mapping[str, str]) -> str:
+    """Return a TOML settings file that has only these settings."""
+    head = _HEAD.format("Add each on its own line. `hexhub config init -` lists them all.")
+    lines = (f"{name} = {json.dumps(text, ensure_ascii=False)}\n" for name, text in values.items())
+    return f"{head}\n{''.join(lines)}"
+
+
+def example() -> str:
+    """Return a TOML settings file with every default as a comment."""
     defaults = load({}, checkout=Path("/"))
-    lines = [_HEAD]
-    if values:
-        lines.append("".join(f"{name} = {value}\n" for name, value in values.items()))
+    lines = [_HEAD.format("To change a setting, uncomment it and edit its value.")]
     for name, about in declared().items():
         if name in GROUPS:
             lines.append(f"\n# {GROUPS[name]}\n")

@@ -130,9 +130,12 @@ def _of_file(path: Path) -> Source:
     """Raises CannotStart when the file cannot be read or contains anything but settings."""
     import tomllib  # deferred for startup time: most commands have no settings file
 
+    text = read(path, "settings file")
     try:
-        entries = tomllib.loads(read(path, "settings file"))
+        entries = tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
+        if str(error).startswith("Cannot overwrite a value"):  # tomllib does not name the key
+            _refuse_duplicate(text, path)
         raise CannotStart(f"the settings file {path} is not TOML: {error}") from error
     texts: dict[str, str] = {}
     names: dict[str, str] = {}
@@ -144,6 +147,17 @@ def _of_file(path: Path) -> Source:
         names[key] = name
         texts[key] = _toml_to_text(name, value, path)
     return Source(texts, lambda key: f"{names.get(key, key)} in {path}", lambda key: f"file {path}")
+
+
+def _refuse_duplicate(text: str, path: Path) -> None:
+    """Raise CannotStart if two lines assign the same key."""
+    lines: dict[str, int] = {}
+    for number, line in enumerate(text.split("\n"), 1):
+        found = re.match(r"""\s*["']?([\w-]+)["']?\s*=\s*[^=\s]""", line)
+        if found and (first := lines.setdefault(found[1], number)) != number:
+            raise CannotStart(
+                f"{found[1]} is set twice in {path}, on lines {first} and {number}: remove one"
+            )
 
 
 def _toml_to_text(key: str, value: object, path: Path) -> str:

@@ -25,6 +25,7 @@ from hexhub.config import (
     find_checkout,
     load,
 )
+from hexhub.config.example import chosen_settings
 from hexhub.errors import CannotStart
 from hexhub.node.wiring import keyring
 from tests.hexhub.example_config import CHECKOUT, configured
@@ -333,6 +334,14 @@ def test_the_settings_file_in_the_data_directory_is_the_default(tmp_path: Path) 
     assert configured(checkout=tmp_path, file=tmp_path / "other.toml").port == 4000
 
 
+def test_the_installed_file_has_only_the_chosen_settings(tmp_path: Path) -> None:
+    file = tmp_path / "hexhub.toml"
+    file.write_text(chosen_settings({"metrics": "token"}) + "anonymous_read = false\n")
+    assert re.findall(r"(\w+) = ", file.read_text()) == ["metrics", "anonymous_read"]
+    config = configured(file=file)
+    assert (config.metrics, config.anonymous_read) == ("token", "false")
+
+
 def test_the_example_file_lists_every_setting_with_its_default(tmp_path: Path) -> None:
     file = tmp_path / "hexhub.toml"
     file.write_text(example())
@@ -362,6 +371,12 @@ def test_the_example_file_lists_every_setting_with_its_default(tmp_path: Path) -
         (b"prot = 1", "prot in {file} is not a setting (did you mean port in {file}?)"),
         (b"[server]\nport = 1", "{file} must not have sections: remove the line [server] and keep"),
         (b"url = 'http://a'\nHEXHUB_URL = 'http://b'", "url and HEXHUB_URL in {file} are the same"),
+        (
+            b"port = 1\n# port = 2\nport = 3",
+            "port is set twice in {file}, on lines 1 and 3: remove",
+        ),
+        (b"'url'='a'\r\n url = [\r\n'b']\r\n", "url is set twice in {file}, on lines 1 and 2"),
+        (b"port = 1\nport.a = 2", "the settings file {file} is not TOML: "),
         (b"mirror_quota = '10 X'", "mirror_quota in {file} must be a size from 0 to "),
         (b"port = 1.5", "port in {file} must be a string, an integer, a boolean or a list"),
         (b"port = 70000", "port in {file} must be a whole number from 1 to 65535, not '70000'"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import secrets
@@ -28,11 +27,11 @@ from hexhub.cli.server.service_cluster import changes, existing_data, plan
 from hexhub.config import (
     Config,
     check_listening,
-    example as render_settings,
     load,
     service_paths,
     systemd,
 )
+from hexhub.config.example import chosen_settings
 from hexhub.config.loading import settings_files_of
 
 SYSUSERS = Path("/etc/sysusers.d/hexhub.conf")
@@ -241,8 +240,7 @@ def _write_settings(account: node_files.Account, settings: dict[str, str]) -> No
         if not passphrase.exists():
             account.create_settings_file(passphrase, secrets.token_urlsafe(24) + "\n")
         settings = settings | {"backup_passphrase_file": str(passphrase)}
-    values = {name: json.dumps(text, ensure_ascii=False) for name, text in settings.items()}
-    account.create_settings_file(service_paths.settings_file(), render_settings(values))
+    account.create_settings_file(service_paths.settings_file(), chosen_settings(settings))
 
 
 def _render_unit(program: str, writable: list[str]) -> str:
