@@ -98,7 +98,7 @@ class LocalNode:
     """Other nodes that the command could address."""
     ambiguous_for_reads: bool = False
     is_only: bool = False
-    """Whether this is the user's own node, and the machine has no other."""
+    """Whether the machine has no other node, running or stopped, that this user could address."""
     _announced: bool = False
 
     def __str__(self) -> str:
@@ -318,7 +318,8 @@ def select_node(shell: Shell, *, connects: bool = True) -> LocalNode:
     if running:
         first, *rivals = running
         several = sum(node.service is None for node in running) > 1
-        is_only = not rivals and service is None and (first is usual or not has_data)
+        has_stopped = (has_data and first is not usual) or (service and first is not service)
+        is_only = not (rivals or has_stopped)
         return replace(first, rivals=rivals, ambiguous_for_reads=several, is_only=is_only)
     if service is None or (has_data and not systemd.is_configured()):
         return usual

@@ -284,11 +284,15 @@ def test_misspelled_variable_of_the_service_is_a_warning(machine):
 
 
 @pytest.mark.socket_only("tests the selection of a local node")
-async def test_change_names_its_target_on_standard_error(machine, tmp_path, transport):
+async def test_change_names_its_target_only_beside_another_node(machine, tmp_path, transport):
     async with operated(tmp_path, transport) as node:
         machine.write("hexhub.toml", "not TOML")  # the socket needs no settings
         implicit = {"DATA_DIR": "", "HOME": str(tmp_path / "home")}
         await node.hub.user("mara")
+        machine.register(machine.data, machine.data)
+        alone = await node("key", "create", "c", "--user", "mara", **implicit)
+        assert (alone.code, alone.err) == (0, "")
+        (machine.home / "hex_hub1").mkdir(parents=True)
         output = await node("key", "create", "a", "--user", "mara", **implicit)
         assert (output.code, len(output.out.split())) == (0, 1)
         assert output.err == f"hexhub: target: the systemd service ({machine.data})\n"
