@@ -99,3 +99,14 @@ def test_the_nix_hook_fetches_in_the_environment_of_fetch_mix_deps(world, laptop
     laptop.run(f"find $TMPDIR -mindepth 1 -delete; ! grep -rq {key} deps")
     laptop.run(f"{off} HEX_OFFLINE=1 HEX_HOME=$TMPDIR mix do deps.compile + compile")
     assert laptop.requests == []
+
+
+def test_a_closed_hub_serves_private_packages_and_leaves_the_others_to_hexpm(world, laptop):
+    with world.restarted(ANONYMOUS_READ="false"):
+        setup = world.block("Plain setup, Laptop: Run once")
+        assert "mirror_url" not in setup
+        assert "public packages come directly from hex.pm" in " ".join(world.page.split())
+        laptop.run(f"{setup.replace('KEY', world.key())}\nmix deps.get")
+
+    assert fetched(laptop, "mix") == {"core": HUB, "open": "hex.pm"}
+    assert {each.host for each in laptop.requests if "open" in each.path} == {"repo.hex.pm"}

@@ -35,6 +35,7 @@ REBAR3_ORGANIZATIONS_NOTE = (
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
+PUBLISH_KEY_NOTE = "Store an API key of the publish-only preset as the secret HUB_KEY."
 NIX_NOTE = (
     "Add these attributes to mixRelease, and replace lib.fakeHash with the hash that Nix reports."
 )
@@ -85,7 +86,7 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
 
 def plain_setup(target: Target) -> dict[str, list[Step]]:
     """Return the steps of the plain setup by heading, if the hub offers it beside the profile."""
-    if not target.has_open_mirror:
+    if not (target.has_open_mirror or (target.private and target.has_upstream)):
         return {}
     plain = target.with_plain_setup()
     return {
@@ -304,7 +305,7 @@ def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
 
 
 def _mix_workflows(target: Target) -> dict[str, list[Step]]:
-    trusted = _trusted_title(target)
+    trusted, with_key = _trusted_title(target), f"{_publish_title(target)} with an API key"
     nix_key = _key_note(target, "Set HUB_KEY in the environment of the Nix daemon.")
     workload = _step(
         target,
@@ -316,12 +317,14 @@ def _mix_workflows(target: Target) -> dict[str, list[Step]]:
         "GitHub Actions": [
             _step(target, "github-fetch", "Run the tests"),
             _step(target, "github-trusted", trusted, TRUSTED_NOTE),
+            _step(target, "github-publish", with_key, PUBLISH_KEY_NOTE),
             # Hex sends this credential only to organizations, so public packages must be open.
             *([workload] if target.anonymous_read and not target.prefers_plain else []),
         ],
         "GitLab CI": [
             _step(target, "gitlab-fetch", "Run the tests"),
             _step(target, "gitlab-trusted", trusted, TRUSTED_NOTE, "The tag must be protected."),
+            _step(target, "gitlab-publish", with_key, PUBLISH_KEY_NOTE),
         ],
         "Forgejo Actions": [_step(target, "forgejo-trusted", trusted, TRUSTED_NOTE)],
         "Nix": [_step(target, "mix-nix", "Fetch dependencies", NIX_NOTE, nix_key)],
