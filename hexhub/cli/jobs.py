@@ -13,6 +13,7 @@ from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.packages import publishing
 from hexhub.cli.remote import job_polling
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.plurals import pluralize
 
 
 @click.group("job", cls=CommandGroup, target=HUB_WIDE)
@@ -78,7 +79,7 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
         show(ended, as_json, ended["result"])
         if ended["failed"]:
             raise Failed(
-                f"the job failed for {ended['failed']} items: see /admin/jobs/{id}",
+                f"the job failed for {pluralize(ended['failed'], 'item')}: see /admin/jobs/{id}",
                 ExitCode.PARTIAL,
             )
 

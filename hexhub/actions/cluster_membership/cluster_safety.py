@@ -9,6 +9,7 @@ from dataclasses import replace
 from cluster import NoLeader
 from hexhub.actions.cluster_membership import storage_sharing
 from hexhub.errors import Unavailable
+from hexhub.formats.text.plurals import pluralize
 from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
@@ -85,11 +86,11 @@ async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObjec
     )
     with closing(References(hub.store)) as references:
         await copy.run(await references.take(), wait_s)
-    _require_copied(copy, "objects")
+    _require_copied(copy, "object")
     if mirror:  # the members copy these files from their own queue, which leaves room on the disk
         fill = replace(copy, lost=set(), requests_copies=False)
         await fill.run(await list_fill(hub.store), wait_s)
-        _require_copied(fill, "files of the complete mirror")
+        _require_copied(fill, "file", " of the complete mirror")
     lost = await describe_lost(hub.store, copy.lost)
     await _require_voters(hub, index)  # one may have failed meanwhile
     if node.voter_ids != voter_ids:
@@ -97,9 +98,13 @@ async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObjec
     return lost
 
 
-def _require_copied(copy: ObjectCopy, noun: str) -> None:
+def _require_copied(copy: ObjectCopy, noun: str, suffix: str = "") -> None:
     if copy.pending:
-        counts = (f"{name} lacks {count} {noun}" for name, count in copy.missing.items() if count)
+        counts = (
+            f"{name} lacks {pluralize(count, noun)}{suffix}"
+            for name, count in copy.missing.items()
+            if count
+        )
         raise Unavailable(", ".join(counts))
 
 
@@ -109,6 +114,9 @@ async def _require_voters(hub: Hub, index: int) -> None:
     deadline = hub.clock.monotonic() + CATCH_UP_S
     while behind := [member for member in hub.node.voters() if member.applied < index]:
         if hub.clock.monotonic() > deadline:
-            lags = (f"{each.name} is {index - each.applied} entries behind" for each in behind)
+            lags = (
+                f"{each.name} is {pluralize(index - each.applied, 'entry', 'entries')} behind"
+                for each in behind
+            )
             raise Unavailable(", ".join(lags))
         await asyncio.sleep(POLL_S)

@@ -20,6 +20,7 @@ from hexhub.domain.projects.lock_findings import (
 )
 from hexhub.formats.dependencies.lockfile import ExternalDependency
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.plurals import pluralize
 from hexhub.mirror.signatures.trust import (
     TLS_SETTING,
 )
@@ -229,28 +230,23 @@ def failure_message(report: LockReport) -> str:
 
 def incomplete_message(report: LockReport) -> str:
     """Why the check is incomplete."""
+    count = report.inaccessible or report.unavailable
+    start = f"The check is incomplete: {count} of {pluralize(len(report.releases), 'release')}"
+    unchecked = f"{'was' if count == 1 else 'were'} not checked"
     if report.inaccessible:
         return (
-            f"The check is incomplete: {report.inaccessible} of {len(report.releases)} releases "
-            "may be private and were not checked. Use an API key that can read them, or list "
+            f"{start} may be private and {unchecked}. Use an API key that can read them, or list "
             "repositories outside this hub in third_party (--third-party)."
         )
     if failures := [each.signature_failure for each in report.releases if each.signature_failure]:
-        return (
-            f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
-            f"were not checked, because {failures[0]}."
-        )
+        return f"{start} {unchecked}, because {failures[0]}."
     if contradicted := sum(each.contradicted for each in report.releases):
         return (
-            f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
-            f"were not checked. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
+            f"{start} {unchecked}. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
             "or an upstream hub blocks them: check the lock file there. Otherwise, "
             "try again later, or on an offline hub, import a new export of these packages."
         )
-    return (
-        f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "
-        "not checked because the upstream is unavailable."
-    )
+    return f"{start} {unchecked} because the upstream is unavailable."
 
 
 def as_text(report: LockReport) -> str:
@@ -259,11 +255,16 @@ def as_text(report: LockReport) -> str:
     skipped = sum(bool(each.not_checked) for each in report.releases)
     lines = [incomplete_message(report)] if report.incomplete else []
     if found:
-        lines.append(f"{len(found)} of {count} releases in {report.file} have findings")
+        verb = "has" if len(found) == 1 else "have"
+        lines.append(
+            f"{len(found)} of {pluralize(count, 'release')} in {report.file} {verb} findings"
+        )
     elif skipped:
-        lines.append(f"{count - skipped} of {count} releases in {report.file} checked, no findings")
+        lines.append(
+            f"{count - skipped} of {pluralize(count, 'release')} in {report.file} checked, no findings"
+        )
     else:
-        lines.append(f"{count} releases in {report.file}, nothing found")
+        lines.append(f"{pluralize(count, 'release')} in {report.file}, nothing found")
     for each in found:
         lines += ["", f"{each.worst}: {name(each)}"]
         for one in each.findings:
@@ -287,6 +288,6 @@ def as_text(report: LockReport) -> str:
     if times := [each.as_of for each in report.releases if each.stale and each.as_of]:
         lines += ["", f"note: advisories and removals after {min(times):%Y-%m-%d} may be missing"]
     if tls_only := sum(each.tls_only for each in report.releases):
-        note = f"the registry entries of {tls_only} releases were authenticated by HTTPS alone"
+        note = f"the registry entries of {pluralize(tls_only, 'release')} were authenticated by HTTPS alone"
         lines += ["", f"note: {note} ({TLS_SETTING})"]
     return "\n".join(map(for_terminal, lines)) + "\n"

@@ -21,6 +21,7 @@ from hexhub.domain.core.objects import checksums_of
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import StorageFull
 from hexhub.formats.text.byte_counts import size as format_size
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import CachedFile, Release, SourceFile
 from hexhub.storage.disk.marker_files import NO_SPACE
 
@@ -102,7 +103,7 @@ class ArchiveSchedule(DirectorySchedule):
         if not sizes or sizes[-1] * GROWTH_MARGIN <= size_max:
             return None
         return (
-            f"{self.folder} has space to retain {keep} archives of {format_size(int(size_max))}, "
+            f"{self.folder} has space to retain {pluralize(keep, 'archive')} of {format_size(int(size_max))}, "
             f"and the newest has {format_size(sizes[-1])}. Larger archives stop the backups"
         )
 

@@ -9,6 +9,7 @@ from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.formats.text.plurals import pluralize
 
 
 @click.group("client", cls=CommandGroup, target=HUB_WIDE)
@@ -77,7 +78,11 @@ def client_remove(options: Options, client_id: str, as_json: bool, consent: Cons
     if not consent.confirm(f"the client {client_id} with its sessions", as_json):
         return
     value = options.request("POST", f"/clients/{quote_segment(client_id)}/remove")
-    show(value, as_json, f"Removed client {client_id} and revoked {value['sessions']} sessions")
+    show(
+        value,
+        as_json,
+        f"Removed client {client_id} and revoked {pluralize(value['sessions'], 'session')}",
+    )
 
 
 COMMANDS = (client,)

@@ -18,6 +18,7 @@ from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats.text.byte_counts import size
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.runtime.local.file_limit import raise_file_limit
 from hexhub.runtime.local.mounts import network_file_system
@@ -202,7 +203,9 @@ def check_certificate(config: Config) -> Iterator[Finding]:
         return
     left = (found.not_valid_after_utc - now()).days
     level = "bad" if left < 0 else "note" if left < CERTIFICATE_WARN_DAYS else "ok"
-    yield Finding("certificate", level, f"{left} days left", "" if level == "ok" else "renew it")
+    yield Finding(
+        "certificate", level, f"{pluralize(left, 'day')} left", "" if level == "ok" else "renew it"
+    )
     host = urlsplit(config.url).hostname or ""
     names = _names(found)
     if not any(_covers(name, host) for name in names):

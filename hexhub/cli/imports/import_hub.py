@@ -23,6 +23,7 @@ from hexhub.cli.imports.importing import (
 )
 from hexhub.cli.imports.report import ImportReport
 from hexhub.errors import Malformed
+from hexhub.formats.text.plurals import pluralize
 
 if TYPE_CHECKING:
     from hexhub.cli.imports.source_client import SourceLocation
@@ -128,7 +129,8 @@ def hub(
             await source.report_unseen(target.repository, is_renamed=rename)
             if client.tls_only:
                 report.warnings["signature"] = (
-                    f"{len(client.tls_only)} registry files have no valid signature, and were "
+                    f"{pluralize(len(client.tls_only), 'registry file')} without a valid signature "
+                    f"{'was' if len(client.tls_only) == 1 else 'were'} "
                     "authenticated by HTTPS alone"
                 )
 

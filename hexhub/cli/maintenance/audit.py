@@ -19,6 +19,7 @@ from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
 from hexhub.formats.text import text_file
 from hexhub.formats.text.control_characters import json_for_terminal
+from hexhub.formats.text.plurals import pluralize
 
 
 @click.group("audit", cls=CommandGroup)
@@ -91,7 +92,7 @@ def verify(file: BinaryIO, as_json: bool) -> None:
     show(
         {"records": count, "intact": True, "holds": True},
         as_json,
-        f"{count} records, the hash chain is intact",
+        f"{pluralize(count, 'record')}, the hash chain is intact",
     )
 
 

@@ -31,6 +31,7 @@ from hexhub.cli.maintenance.backup_locations import (
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
 from hexhub.errors import StorageFull
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.formats.text.plurals import pluralize
 
 RUN_TIMEOUT_S = 7 * 86400.0
 path = click.Path(path_type=Path, dir_okay=False)
@@ -159,7 +160,8 @@ def _warn_about_omitted(count: int) -> None:
 def _require_complete(value: dict[str, Any]) -> None:
     if value["missing"]:
         raise Failed(
-            f"{len(value['missing'])} objects are missing from the backup", ExitCode.PARTIAL
+            f"{pluralize(len(value['missing']), 'object is', 'objects are')} missing from the backup",
+            ExitCode.PARTIAL,
         )
 
 
@@ -177,7 +179,10 @@ def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
     elif isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
         _require_complete(value)
     elif value["missing"]:
-        click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
+        click.echo(
+            f"hexhub: {pluralize(len(value['missing']), 'object is', 'objects are')} missing from the backup",
+            err=True,
+        )
 
 
 def _is_incremental(value: dict[str, Any]) -> bool:
@@ -224,7 +229,11 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
 
 def _format_summary(value: dict[str, Any]) -> str:
     state = "incomplete" if value["missing"] or value["lost_files"] else "intact"
-    content = "tables only (no packages)" if value["tables_only"] else f"{value['objects']} objects"
+    content = (
+        "tables only (no packages)"
+        if value["tables_only"]
+        else f"{pluralize(value['objects'], 'object')}"
+    )
     secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
     summary = (
         f"{value['file']}: {state}, created at {value['created_at']}, "

@@ -27,6 +27,7 @@ from hexhub.cli.maintenance.cluster_waiting import (
     wait_until_safe,
     warn_if_not_copied,
 )
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.cluster import problem_findings
 from hexhub.monitoring.findings.identity import identity_findings, inactivity
 from hexhub.monitoring.findings.upgrade import check_schema
@@ -295,7 +296,7 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
     """Print the result of `cluster remove`. Raises Failed if the member remains."""
     if pending := value.get("pending_objects"):
         raise Failed(
-            f"{name} is still a member, with {pending} objects to copy: run it again",
+            f"{name} is still a member, with {pluralize(pending, 'object')} to copy: run it again",
             ExitCode.UNAVAILABLE,
         )
     warn_if_not_copied(value)
@@ -335,7 +336,7 @@ def show_role(value: Any, as_json: bool, name: str, role: str) -> None:
     """Print the result of `cluster promote` or `demote`. Raises Failed if the role is unchanged."""
     if pending := value["pending_objects"]:
         raise Failed(
-            f"the role is unchanged, with {pending} objects to copy: run it again",
+            f"the role is unchanged, with {pluralize(pending, 'object')} to copy: run it again",
             ExitCode.UNAVAILABLE,
         )
     print_lost(value)

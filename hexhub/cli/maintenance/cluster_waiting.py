@@ -15,6 +15,7 @@ from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Options, quote_segment
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.plurals import pluralize
 
 REQUEST_S = 300.0
 COPY_STALL_S = 120.0
@@ -75,7 +76,7 @@ def request_change(options: Options, path: str, *, skip_copy: bool = False) -> d
             click.echo(f"Copying objects to the voters: {pending} left", err=True)
         elif time.monotonic() > deadline:
             raise Failed(
-                f"nothing was changed, because {pending} objects could not be copied to the "
+                f"nothing was changed, because {pluralize(pending, 'object')} could not be copied to the "
                 "voters: check their disk space and logs, then run this command again",
                 ExitCode.UNAVAILABLE,
             )

@@ -24,6 +24,7 @@ from hexhub.cli.framework.targets import DATA_DIR
 from hexhub.cli.framework.units import Duration
 from hexhub.cli.maintenance.storage_migration import migration
 from hexhub.errors import HubError
+from hexhub.formats.text.plurals import pluralize
 
 STATS_LABELS = {
     "objects": "objects",
@@ -209,7 +210,7 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
             err=True,
         )
     text = (
-        f"{value['wanted']} objects: {value['there']} already present, {value['copied']} copied "
+        f"{pluralize(value['wanted'], 'object')}: {value['there']} already present, {value['copied']} copied "
         f"({value['copied_bytes']} bytes), {len(value['failed'])} failed"
     )
     show(value, as_json, text)

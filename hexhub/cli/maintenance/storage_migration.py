@@ -15,6 +15,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.units import Duration
+from hexhub.formats.text.plurals import pluralize
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -177,13 +178,15 @@ def _describe(value: dict[str, Any]) -> str:
     ]
     lines += [f"  {name}: {kind or 'unknown'}" for name, kind in sorted(value["members"].items())]
     if value["pending"]:
-        lines.append(f"{value['pending']} of {value['total']} objects remain to be copied.")
+        lines.append(
+            f"{value['pending']} of {pluralize(value['total'], 'object remains', 'objects remain')} to be copied."
+        )
     if value["waiting_for"]:
         lines.append(f"Waiting: {value['waiting_for']}.")
     if value["missing"]:
         lines.append(
-            f"{value['missing']} objects were missing or corrupt in both storages: list them with "
-            "`hexhub storage verify`."
+            f"{pluralize(value['missing'], 'object was', 'objects were')} missing or corrupt in "
+            "both storages: list them with `hexhub storage verify`."
         )
     if state == "copied":
         remaining = sorted(name for name, kind in value["members"].items() if kind != target)

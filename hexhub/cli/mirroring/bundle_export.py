@@ -47,6 +47,7 @@ from hexhub.cli.mirroring.mirror import (
     upstream_query,
 )
 from hexhub.clock import SYSTEM_CLOCK
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import PUBLIC
 
 IN_MEMORY_MAX = 1024 * 1024
@@ -182,7 +183,7 @@ def _export(
     batches = complete.transfer.batches if complete else []
     count = len(rows) + sum(each.files for each in batches)
     size = sum(row["size"] for row in rows) + (complete.size if complete else 0)
-    text = f"Exported {count} files ({format_size(size)}) to {file}"
+    text = f"Exported {pluralize(count, 'file')} ({format_size(size)}) to {file}"
     if complete:
         text += f"\nMirror: {complete.transfer.summary}"
         text += (
@@ -193,7 +194,10 @@ def _export(
     if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
         text = f"{_describe_stale(failed)}\n{text}"
     if unknown := len(stale) - len(failed):
-        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
+        click.echo(
+            f"hexhub: {pluralize(unknown, 'file was', 'files were')} not revalidated; {FRESHNESS_UNKNOWN}",
+            err=True,
+        )
     listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
     if tls_only := sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
@@ -381,7 +385,7 @@ def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
 def _describe_stale(stale: list[dict[str, Any]]) -> str:
     rows = [(row["path"], row["checked_at"][:16], row["why"]) for row in stale]
     table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
-    return f"{table}\n\n{len(stale)} files may lack recent advisories, retirements and removals"
+    return f"{table}\n\n{pluralize(len(stale), 'file')} may lack recent advisories, retirements and removals"
 
 
 def _write(archive: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: Path) -> None:

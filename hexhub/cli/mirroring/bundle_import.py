@@ -33,6 +33,7 @@ from hexhub.cli.mirroring.mirror import (
     report_results,
     select_upstream,
 )
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import PUBLIC
 
 FACTS_PER_REQUEST = 50
@@ -106,7 +107,7 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
         raise Failed(f"{file}: not a mirror export: {error}. {TRUNCATED}", ExitCode.USAGE) from None
     if stale := sum(section.stale for section in sections.values()):
         click.echo(
-            f"hexhub: {stale} files were stale when they were exported, and may lack "
+            f"hexhub: {pluralize(stale, 'file was', 'files were')} stale when exported, and may lack "
             "recent advisories, retirements and removals",
             err=True,
         )

@@ -30,6 +30,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.request_results import REQUEST_RESULTS
 from hexhub.schema import PUBLIC
 
 CONCURRENCY = 8
@@ -361,7 +363,7 @@ def report_results(
     shown = [row for row in problems if not row.get("repeated")]
     lines = [(row["path"], row["status"], row["why"]) for row in shown]
     sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
-    text = f"{total} files requested: {sums or 'nothing'}"
+    text = f"{pluralize(total, 'file')} requested: {sums or 'nothing'}"
     if repeated := len(problems) - len(shown):
         text += f"\nAn earlier transfer had {repeated} of the removals, which only --json lists."
     if lines:
@@ -370,10 +372,14 @@ def report_results(
     show(value, as_json, text)
     if counts["failed"] or counts["missing"]:
         raise Failed(
-            f"{counts['failed'] + counts['missing']} files are not cached", ExitCode.FAILURE
+            f"{pluralize(counts['failed'] + counts['missing'], 'file is', 'files are')} not cached",
+            ExitCode.FAILURE,
         )
     if counts["refused"]:
-        raise Failed(f"{counts['refused']} files are blocked by rules", ExitCode.INVALID)
+        raise Failed(
+            f"{pluralize(counts['refused'], 'file is', 'files are')} blocked by rules",
+            ExitCode.INVALID,
+        )
 
 
 @mirror.command("key", target=SETTINGS)
@@ -513,7 +519,7 @@ def mirror_show(
 def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     """Show the cache size, request counts and upstream status."""
     value = options.request("GET", "/mirror/stats", query=select_upstream(options, upstream))
-    status = value["upstream"]
+    status, removed = value["upstream"], value.get("removed_upstream", 0)
     rows = [
         (kind, str(sums["files"]), format_size(sums["bytes"]), _describe_use(sums))
         for kind, sums in value.get("stored", value["kept"]).items()  # since 0.11.0
@@ -528,12 +534,11 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
         "",
         f"upstream  {status['url']}, {state}"
         + (f", last error: {status['last_error']}" if status["last_error"] else ""),
-        f"requests  {_sums(status['requests'])}",
+        f"requests  {_sums(status['requests'], REQUEST_RESULTS)}",
         f"responses {_sums(value['answers'])}",
         f"refused   {_sums(value['refused'])}",
-        f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream"
-        + "; to delete them, run hexhub mirror evict --removed"
-        * bool(value.get("removed_upstream")),
+        f"removed   {pluralize(removed, 'cached release')} no longer exist{'s' * (removed == 1)} upstream"
+        + with_hub("; to delete them, run hexhub mirror evict --removed") * bool(removed),
     ]
     if (ahead := value.get("read_ahead")) and (ahead["enabled"] or ahead["files"]):
         share = f", {ahead['used_bytes'] / ahead['bytes']:.0%} used" if ahead["bytes"] else ""
@@ -552,11 +557,9 @@ def _describe_use(sums: dict[str, int]) -> str:
     return f"{format_size(used)} ({used / max(1, sums['bytes']):.0%})"
 
 
-def _sums(counts: dict[str, int]) -> str:
-    return (
-        ", ".join(f"{count} {display_name(name)}" for name, count in sorted(counts.items()))
-        or "none"
-    )
+def _sums(counts: dict[str, int], labels: dict[str, str] | None = None) -> str:
+    names = {name: (labels or {}).get(name, display_name(name)) for name in sorted(counts)}
+    return ", ".join(f"{counts[name]} {label}" for name, label in names.items()) or "none"
 
 
 def format_size(size: float) -> str:
@@ -586,7 +589,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
 
     results = list(progress(map(check, rows), len(rows), "Verifying"))
     bad = [row for row in results if row["status"] != "good"]
-    text = f"{len(results)} files, {len(bad)} damaged"
+    text = f"{pluralize(len(results), 'file')}, {len(bad)} damaged"
     if bad:
         lines = [(row["path"], row["why"]) for row in bad]
         text = format_table(lines, ("FILE", "REASON")) + "\n\n" + text
@@ -645,7 +648,8 @@ def mirror_evict(
     size = format_size(sum(row["size"] for row in value))
     verb = "would be evicted" if dry_run else "evicted"
     text = (
-        format_table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}"
+        format_table(rows, ("FILE", "SIZE", "LAST USED"))
+        + f"\n\n{pluralize(len(rows), 'file')}, {size} {verb}"
     )
     if not as_json and not all(row.get("removed_at") for row in value):
         status = options.request("GET", "/mirror/stats", query=query)["upstream"]

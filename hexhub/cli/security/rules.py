@@ -31,6 +31,7 @@ from hexhub.formats.configuration.rule_names import (
 )
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.plurals import pluralize
 
 
 @click.group("rules", cls=CommandGroup, target=HUB_WIDE)
@@ -336,7 +337,9 @@ def rules_test(
     _warn_if_outdated(value)
     refused = sum(row["refused"] for row in value)
     if refused:
-        raise Failed(f"{refused} of {len(value)} releases would be refused", ExitCode.INVALID)
+        raise Failed(
+            f"{refused} of {pluralize(len(value), 'release')} would be refused", ExitCode.INVALID
+        )
 
 
 def _warn_of_missed_entries(

@@ -8,6 +8,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
+from hexhub.formats.text.plurals import pluralize
 
 KINDS = ("github", "gitlab", "forgejo", "generic")
 
@@ -49,7 +50,7 @@ def list_issuers(options: Options, as_json: bool) -> None:
 def remove_issuer(options: Options, name: str, as_json: bool) -> None:
     """Remove an issuer and its trusted publishers."""
     value = options.request("DELETE", f"/issuers/{quote_segment(name)}")
-    show(value, as_json, f"Removed issuer {name} and {value['publishers']} publishers")
+    show(value, as_json, f"Removed issuer {name} and {pluralize(value['publishers'], 'publisher')}")
 
 
 @issuer.command("test", target=ONE_NODE)
@@ -65,7 +66,7 @@ def test_issuer(options: Options, name: str, as_json: bool) -> None:
     if value["problem"]:
         show(value, as_json, "")
         raise Failed(value["problem"])
-    show(value, as_json, f"{value['url']} is reachable and has {value['keys']} keys")
+    show(value, as_json, f"{value['url']} is reachable and has {pluralize(value['keys'], 'key')}")
 
 
 @issuer.command("map")

@@ -15,6 +15,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
 from hexhub.cli.framework.targets import LOCAL_NODE
+from hexhub.formats.text.plurals import pluralize
 from hexhub.runtime.local import private_files
 
 
@@ -85,7 +86,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         warn(f"update SECRET_KEY_BASE ({source}) before the restart, or the node will not start")
     if not value["rewrapped"]:
         warn("the hub already uses this secret, which is expected only if you repeat a rotation")
-    text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
+    text = f"{pluralize(value['rewrapped'], 'secret is', 'secrets are')} encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} was updated)" if in_file else " with it"
     text += describe_unreadable(value)
     show(value | {"file": str(file) if in_file else None}, as_json, text)

@@ -13,6 +13,7 @@ import msgspec
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry_chunks
 from hexhub.formats.repository.resource_path import entry_path
+from hexhub.formats.text.plurals import pluralize
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
@@ -63,7 +64,7 @@ async def run_checks(mirror: Mirror) -> list[CheckResult]:
     async def package(fetched: Fetched) -> str:
         files = mirror.verified
         entry, admission = await files.on_thread(lambda: files.admit_package(fetched, names[0]))
-        return f"{len(entry.releases):,} releases, {_describe(admission)}"
+        return f"{pluralize(len(entry.releases), 'release')}, {_describe(admission)}"
 
     trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
     if names:
@@ -133,4 +134,4 @@ async def _document(fetched: Fetched) -> str:
 
 async def _builds(fetched: Fetched) -> str:
     lines = fetched.read().count(b"\n")
-    return f"{lines:,} lines (Mix verifies the signature)"
+    return f"{pluralize(lines, 'line')} (Mix verifies the signature)"

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.monitoring.findings.identity import identity_findings, inactivity
 from hexhub.monitoring.findings.settings import settings_findings
@@ -138,7 +139,9 @@ def describe_cluster(state: dict[str, Any]) -> str:
 def _replica(state: dict[str, Any]) -> Finding:
     stale_s = state["stale_seconds"]
     if stale_s == 0:
-        return Finding("replica", "ok", f"in sync, {state['blobs_behind']} objects to fetch")
+        return Finding(
+            "replica", "ok", f"in sync, {pluralize(state['blobs_behind'], 'object')} to fetch"
+        )
     problem = "not in sync yet" if stale_s is None else f"out of sync for {stale_s:.0f} s"
     return Finding("replica", "bad", problem, "check the network between this node and the voters")
 
@@ -163,7 +166,7 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
             version = member["version"] or "unknown"
             result = (
                 "ok",
-                f"{member['role']}, {member['lag']} entries behind, version {version}",
+                f"{member['role']}, {pluralize(member['lag'], 'entry', 'entries')} behind, version {version}",
                 "",
             )
         elif member.get("replica"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding, unchecked
 from hexhub.schema import PUBLIC
 
@@ -56,7 +57,12 @@ def check_rejected_files(rows: list[dict[str, Any]]) -> Iterator[Finding]:
             )
         yield Finding("mirror", "bad", message, fix)
     if more := len(rows[SHOWN_MAX:]):
-        yield Finding("mirror", "bad", f"{more} more files are rejected", "see the node's log")
+        yield Finding(
+            "mirror",
+            "bad",
+            f"{pluralize(more, 'more file is', 'more files are')} rejected",
+            "see the node's log",
+        )
 
 
 def group_paths(rows: list[dict[str, Any]]) -> dict[str, list[str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
 
 MANUAL = "see docs/operations/README.md"
@@ -62,7 +63,11 @@ def _describe_part(part: str, state: dict[str, Any]) -> str:
     if part == "cluster":
         return "; ".join(filter(None, (f"this node is a {state['role']}", state.get("refused"))))
     behind = state.get("behind")
-    return f"{behind} objects are awaiting replication" if behind else "available"
+    return (
+        f"{pluralize(behind, 'object is', 'objects are')} awaiting replication"
+        if behind
+        else "available"
+    )
 
 
 def _report_part(part: str, state: dict[str, Any], reason: str | None) -> Finding:

@@ -13,6 +13,7 @@ from itertools import islice
 import msgspec
 
 from hexhub.clock import Clock
+from hexhub.formats.text.plurals import pluralize
 from hexhub.health import service_state
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import NEVER, STORAGE, WRITE
@@ -233,7 +234,7 @@ class Findings:
         for position, each in enumerate(findings):
             size += len(msgspec.msgpack.encode(each))
             if size > SHARED_BYTES_MAX:
-                reason = f"{len(findings) - position} more findings do not fit into its report"
+                reason = f"{pluralize(len(findings) - position, 'more finding does', 'more findings do')} not fit into its report"
                 rest = replace(_unchecked_member(self._health.name, reason), level=each.level)
                 findings = [*findings[:position], rest]
                 break

@@ -13,6 +13,7 @@ from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import Unavailable
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import CachedFile, SourceFile
 from hexhub.storage.peers.inventory import Inventory, scarce
 
@@ -144,7 +145,7 @@ class ObjectCopy:
             if now - progress_at > self.clock.timings.copy_stall_s:
                 names = ", ".join(name for name, count in self.missing.items() if count)
                 raise Unavailable(
-                    f"{before} objects could not be copied to {names} (check the disk space and "
+                    f"{pluralize(before, 'object')} could not be copied to {names} (check the disk space and "
                     "logs there)"
                 )
             # Large comparisons compete with the copy for the disks.

@@ -14,6 +14,7 @@ from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
 from hexhub.formats.configuration.rule_names import cite
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.services.search import Query
@@ -218,7 +219,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
             f"# {_name(repository, name)} {before.version} to {after.version}",
             "",
             *((log,) if log else ("No changelog entries for these versions.", "")),
-            f"{len(differing)} files differ: {call.hub.url}{path}",
+            f"{pluralize(len(differing), 'file differs', 'files differ')}: {call.hub.url}{path}",
             "",
             *listed,
         ]

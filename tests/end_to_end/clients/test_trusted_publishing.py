@@ -35,7 +35,7 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
     with issuing_beside() as issuer:
         issuer.claims = JOB
         node.command("issuer", "add", "ci", issuer.url, "--kind", "github")
-        assert "is reachable and has 1 keys" in node.command("issuer", "test", "ci")
+        assert "is reachable and has 1 key" in node.command("issuer", "test", "ci")
         node.command(
             *("publisher", "add", "acme/core", "--issuer", "ci", "--claim", "repository=acme/core"),
             *("--workflow", "publish.yml", "--environment", "release"),

@@ -32,6 +32,7 @@ from hexhub.cli.packages.package_export.source import (
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import VersionsEntry
 from hexhub.formats.repository.resource_path import Resource
+from hexhub.formats.text.plurals import pluralize
 
 ATTEMPTS_MAX = 5
 UNKNOWN_REPOSITORY = (
@@ -142,7 +143,7 @@ class RepositoryExporter:
         result, checksums, paths = _PackageResult(), {}, []
         replacements: dict[str, StagedFile] = {}
         for release in self._select(name, releases, result):
-            copied = f", {self._report.copied} archives copied"
+            copied = f", {pluralize(self._report.copied, 'archive')} copied"
             self._progress.show(len(self._results), len(self._names), copied)
             file = Resource("tarballs", name, release.version)
             try:

@@ -15,6 +15,7 @@ from hexhub.domain.core import audit
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.operations import backups
 from hexhub.errors import HubError, MemberTooOld, NotFound, Unavailable
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -23,7 +24,7 @@ from hexhub.runtime.task_runner import describe
 from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import backup_forwarding, jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.sites.web.common.formatting import size
 from hexhub.storage.ownership import location_state
 from hexhub.storage.spool import file_chunks
 

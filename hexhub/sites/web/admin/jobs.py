@@ -12,13 +12,14 @@ from aiohttp.web import StreamResponse
 from hexhub.actions.node_status import task_status
 from hexhub.domain.operations import jobs
 from hexhub.errors import NotFound
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
-from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.sites.web.common.formatting import size
 
 routes = Routes(pipeline.administration)
 

@@ -15,6 +15,7 @@ from hexhub.domain.core import audit
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.packages.version import Version
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub

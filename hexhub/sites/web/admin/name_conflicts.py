@@ -11,13 +11,13 @@ from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
 from hexhub.sites.web.admin import pipeline, quotas
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.sites.web.common.formatting import pluralize
 
 routes = Routes(pipeline.administration)
 

@@ -13,6 +13,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import users
 from hexhub.domain.operations import jobs
 from hexhub.domain.rules import upstream_names
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -152,5 +153,5 @@ def _mirror(hub: Hub) -> dict[str, Value]:
         "upstream": (state["words"], f"badge {state['mark']}"),
         "answered": ago(last, hub.now()) if last else "none since startup",
         "trouble": state["last_error"] or "none",
-        "under_way": short(state["under_way"]),
+        "under_way": pluralize(state["under_way"], "file"),
     }

@@ -17,6 +17,7 @@ from hexhub.formats.configuration.rule_names import (
     DESPITE_COOLDOWN,
     DESPITE_DENY,
 )
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.cache.totals import ENTRIES
@@ -24,7 +25,6 @@ from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
 from hexhub.sites.web.admin import mirror_cache, pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.sites.web.common.formatting import pluralize
 
 routes = Routes(pipeline.administration)
 

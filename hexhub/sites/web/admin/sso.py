@@ -16,6 +16,7 @@ from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.sso import group_roles, groups_claim, identities, requirement, scim
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, User

@@ -5,12 +5,13 @@ from __future__ import annotations
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import table_scans
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import jobs, pipeline, usage
-from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.sites.web.common.formatting import size
 from hexhub.storage.backends import cache_usage, fetches_on_demand, is_caching_paused, layers_of
 from hexhub.storage.ownership import location_state
 from hexhub.storage.probe import Step, probe

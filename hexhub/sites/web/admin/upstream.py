@@ -11,6 +11,7 @@ from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.formats.configuration import digit_groups
 from hexhub.formats.configuration.upstream_options import OPTIONS
+from hexhub.formats.text.request_results import REQUEST_RESULTS
 from hexhub.health import reports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -32,13 +33,6 @@ SITES: tuple[tuple[Site, str], ...] = (
 )
 COMPLETE_CHOICES = {"on": True, "off": False, "": None}
 FAILURES_MAX = 10
-RESULTS = {
-    "ok": "succeeded",
-    "not_modified": "unchanged",
-    "missing": "not found",
-    "wrong": "with an invalid response",
-    "failed": "failed",
-}
 
 
 @routes.get("/upstream", allow=pipeline.READ_ACCESS)
@@ -128,7 +122,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
         "last_error": circuit.last_error,
         "results": {
             label: upstream.results[name]
-            for name, label in RESULTS.items()
+            for name, label in REQUEST_RESULTS.items()
             if upstream.results.get(name)
         },
         "under_way": statistics.under_way,

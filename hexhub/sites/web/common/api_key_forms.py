@@ -11,6 +11,7 @@ from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
 from hexhub.errors import Invalid
 from hexhub.formats.configuration import key_presets
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse, Membership
 from hexhub.sites.web.common.form_pipelines import (
@@ -18,7 +19,7 @@ from hexhub.sites.web.common.form_pipelines import (
     require_reauthentication,
     require_session,
 )
-from hexhub.sites.web.common.formatting import ago, pluralize
+from hexhub.sites.web.common.formatting import ago
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -8,8 +8,9 @@ import msgspec
 
 from hexhub.domain.auth.oauth_clients import CLI, LOCAL_MCP, SEEDED, SETUP
 from hexhub.domain.core import events, provenance
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import PUBLIC, AuditRecord, Provenance
-from hexhub.sites.web.common.formatting import format_limit, pluralize
+from hexhub.sites.web.common.formatting import format_limit
 
 TARGET_FIELDS = (
     "package", "project", "policy", "name", "username", "pattern", "address", "email",

@@ -11,6 +11,7 @@ from markupsafe import Markup, escape
 from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.text.byte_counts import size as size
 from hexhub.formats.text.control_characters import for_source
+from hexhub.formats.text.plurals import pluralize
 from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
 STEPS = (
@@ -62,11 +63,6 @@ def date_and_time(then: datetime) -> Markup:
     return Markup('<time datetime="{}">{}</time>').format(
         exact.strftime("%Y-%m-%dT%H:%M:%SZ"), exact.strftime("%-d %B %Y, %H:%M UTC")
     )
-
-
-def pluralize(number: int, noun: str, plural: str | None = None) -> str:
-    """Format a count with its noun, such as `1 release` or `12,000 releases`."""
-    return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
 
 
 def duration(length: timedelta) -> str:

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import approvals, reviewers
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.schema import PublishingRules, StagedRelease
 from hexhub.sites.web.common import flash
-from hexhub.sites.web.common.formatting import pluralize
 
 if TYPE_CHECKING:
     from cluster import View

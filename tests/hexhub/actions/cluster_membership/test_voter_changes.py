@@ -270,7 +270,7 @@ async def test_an_unconfirmed_change_is_reported_as_unknown(cluster, monkeypatch
 async def test_status_is_safe_only_when_every_voter_has_every_object(cluster):
     second = await cluster.add("hub2")
     unsafe = (await cluster.admin.get("/api/admin/cluster/safety")).value
-    assert (unsafe["safe"], unsafe["waits_for"]) == (False, "hub2 lacks 1 objects")
+    assert (unsafe["safe"], unsafe["waits_for"]) == (False, "hub2 lacks 1 object")
     members = (await cluster.admin.get("/api/admin/cluster?objects=true")).value["members"]
     assert members[1]["missing_objects"] in (None, 1)
     assert (await cluster.admin.get("/api/admin/cluster/safety?wait=soon")).status == 422

@@ -440,7 +440,7 @@ async def test_backups_and_storage_can_share_a_prefix(site, s3_server):
         assert (await node("backup", "run")).code == 0
         assert await node.hub.hub.storage.bucket.sweep([], older_than_s=-60) == 1
     output = await site.offline("verify")
-    assert (output.code, " 1 objects" in output.out) == (0, True)
+    assert (output.code, " 1 object," in output.out) == (0, True)
 
 
 async def test_a_large_object_is_uploaded_in_parts(site):
@@ -476,7 +476,7 @@ async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releas
     for code, *words in ((0, file), (3, folder), (10, folder, "--include-incomplete")):
         environ = secret | {"DATA_DIR": str(tmp_path / str(code))}
         done = await asyncio.to_thread(run, "backup", "restore", *map(str, words), environ=environ)
-        assert (done.code, "1 objects are missing" in done.err) == (code, code != 3)
+        assert (done.code, "1 object is missing" in done.err) == (code, code != 3)
 
 
 async def test_the_backups_page_reports_an_unresponsive_bucket(site, monkeypatch):

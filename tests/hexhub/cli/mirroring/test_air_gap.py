@@ -132,13 +132,13 @@ async def test_export_and_import_report_stale_files(world):
     world.advance()
     world.between.fault, world.between.only = "403", "packages/"
     done = await outside("mirror", "export", file)
-    assert (done.code, "packages/oak" in done.out, "1 files may lack" in done.out) == (
+    assert (done.code, "packages/oak" in done.out, "1 file may lack" in done.out) == (
         0,
         True,
         True,
     )
     done = await (await world.hub(offline=True))("mirror", "import", file)
-    assert (done.code, "1 files were stale" in done.err) == (0, True)
+    assert (done.code, "1 file was stale" in done.err) == (0, True)
 
 
 def rewrite(file, member, change):

@@ -247,6 +247,7 @@ async def test_mirror_stats_count_responses_refusals_and_upstream_requests(
     assert 'hexhub_mirror_answers_total{state="refused"} 2.0' in metrics
     shown = (await node("mirror", "stats")).out
     assert "refused   1 deny" in shown
+    assert "2 with an invalid response" in shown
 
 
 def _folder(folder: Path, *names: str) -> str:
@@ -325,6 +326,6 @@ async def test_mirror_commands_report_a_release_that_the_upstream_removed(
     mirror.cache.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
     await mirror.index.flush()
     assert "2026-02-03" in (await place.node("mirror", "show", "pine")).out
-    assert "1 cached releases no longer exist upstream" in (await place.node("mirror", "stats")).out
+    assert "1 cached release no longer exists upstream" in (await place.node("mirror", "stats")).out
     explained = await place.node("rules", "explain", "pine", "1.0.0")
     assert "passes, but the upstream removed it" in explained.out

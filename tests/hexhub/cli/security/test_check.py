@@ -42,14 +42,12 @@ async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_
     bad, good = mix_lock({"acorn": "1.0.0"}), mix_lock({"acorn": "1.2.0"})
     reported = await check(node, tmp_path, bad)
     assert reported.code == 0
-    assert reported.out.startswith(
-        "1 of 1 releases in mix.lock have findings\n\nhigh: acorn 1.0.0\n"
-    )
+    assert reported.out.startswith("1 of 1 release in mix.lock has findings\n\nhigh: acorn 1.0.0\n")
     assert "\\x1b]0;owned\\x07 leaks" in reported.out
     assert (await check(node, tmp_path, bad, "--fail", "high")).code == REFUSED
     assert (await check(node, tmp_path, bad, "--fail", "critical")).code == 0
     fine = await check(node, tmp_path, good, "--fail", "low")
-    assert (fine.code, fine.out) == (0, "1 releases in mix.lock, nothing found\n")
+    assert (fine.code, fine.out) == (0, "1 release in mix.lock, nothing found\n")
     assert json.loads((await check(node, tmp_path, bad, "--json")).out)["worst"] == "high"
     sarif = json.loads((await check(node, tmp_path, bad, "--format", "sarif")).out)
     assert sarif["runs"][0]["results"][0]["level"] == "error"

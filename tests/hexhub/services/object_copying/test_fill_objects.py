@@ -272,7 +272,7 @@ async def test_only_the_mirror_option_waits_for_the_copies_of_the_fill(tmp_path)
             return (await cluster_safety.check(first.hub, 0, **options))["waits_for"]
 
         assert await waits_for() == ""
-        lack = f"{others[0].name} lacks 1 files of the complete mirror"
+        lack = f"{others[0].name} lacks 1 file of the complete mirror"
         assert await waits_for(mirror=True) == lack
         shutil.copy(first.path(BODY), others[0].path(BODY))
         assert await waits_for(mirror=True) == ""

@@ -130,7 +130,7 @@ async def test_tools_report_only_versions_that_the_rules_allow(
         changed = await tool_text(
             client, "changes", **{"package": "acme/core", "from": "2.0.0", "to": "2.1.0"}
         )
-        assert "1 files differ" in changed
+        assert "1 file differs" in changed
         lock = mix_lock({"acme/core": "2.1.0"}).decode()
         assert "high: acme/core 2.1.0" in await tool_text(client, "check_lock", lock=lock)
 

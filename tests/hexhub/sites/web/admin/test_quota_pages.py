@@ -23,7 +23,7 @@ async def test_an_administrator_sets_a_quota_that_members_can_see(hub: TestHub) 
     assert "Quota:" not in (await member.get("/orgs/acme")).text
     sent = await root.send(PAGE, ACTION, repository="acme", mebibytes="2", packages="1")
     assert sent.status == 303
-    assert "1 of 1 packages" in (await root.get(PAGE)).text
+    assert "1 of 1 package<" in (await root.get(PAGE)).text
     assert "of 2 MiB" in (await member.get("/orgs/acme")).text
     assert (await mara.publish(package("other"), repository="acme")).status == 422
 
