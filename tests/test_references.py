@@ -93,3 +93,10 @@ def test_every_cited_pysyncobj_fault_code_is_documented() -> None:
     }
     assert used
     assert used <= known
+
+
+def test_the_readme_copies_its_figures_from_the_performance_page():
+    table = (ROOT / "README.md").read_text().partition("## Performance")[2].partition("\n## ")[0]
+    rows = set(re.findall(r"^\|.*", table, re.M))
+    assert len(rows) > 2
+    assert rows <= set((ROOT / "docs/reference/performance.md").read_text().splitlines())

@@ -16,6 +16,7 @@ from collections import defaultdict
 from pathlib import Path
 
 RUN = Path("/run/units")
+VERBS = ("daemon-reload", "disable", "enable", "reload", "restart", "show", "start", "stop")
 PROTECTED = ("/etc", "/opt", "/srv", "/var")
 
 
@@ -78,11 +79,11 @@ def running(name):
 
 def main(verb, name="", *options):
     RUN.mkdir(exist_ok=True)
-    assert verb in ("daemon-reload", "enable", "reload", "restart", "show", "start", "stop"), verb
+    assert verb in VERBS, verb
     if verb == "show":
         assert options == ("--property=MainPID", "--value"), options
         print(running(name))
-    if verb == "enable":
+    if verb in ("enable", "disable"):
         assert read_unit(name)["WantedBy"]
     if verb == "reload":
         sys.exit(spawn(name, "ExecReload").wait())

@@ -115,3 +115,18 @@ def test_the_documented_metadata_is_enough_to_publish(node, mara, target, machin
     project.write_text(project.read_text().replace("deps: deps()", other))
     machine.run("mix deps.get")
     check(machine, f"{publish} --replace", "dependencies can only belong to public repository")
+
+
+def test_only_a_requirement_that_names_a_pre_release_selects_it(node, target, machine, tmp_path):
+    key = node.create_key("mara", "api", "repositories", name="pre-release")
+    machine.run(render("mix-repository", target).replace("KEY", key))
+    publish = render("mix-publish", target).replace("=KEY", f"={key}")
+    for version in ("1.0.0", "1.1.0-rc.1"):
+        machine.directory = write_project(tmp_path / version, "candidate", version, "[]")
+        machine.run(publish.replace("hex.publish", "hex.publish package"))
+
+    ((_, named),) = blocks(PAGE, "## Publish a pre-release")
+    for dependency, version in ((render("mix-dependency", target), "1.0.0"), (named, "1.1.0-rc.1")):
+        deps = f"[{dependency.replace('my_package', 'candidate')}]"
+        machine.directory = write_project(tmp_path / version, "shop", "0.1.0", deps)
+        assert f':candidate, "{version}"' in machine.run("mix deps.get && cat mix.lock")

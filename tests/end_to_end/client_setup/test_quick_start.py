@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import socket
 import subprocess
 import sys
@@ -18,7 +19,8 @@ import click
 import pytest
 
 from tests.deploy.manual import blocks
-from tests.end_to_end.support.clean import Checkout, Machine
+from tests.end_to_end.support import hex_clients
+from tests.end_to_end.support.clean import Checkout, Machine, blocks as page_blocks
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import mix_home, require_mix
 from tests.programs import require
@@ -31,11 +33,12 @@ from tests.support.wheel import build_wheel
 pytestmark = [pytest.mark.mix, pytest.mark.subject("setup")]
 
 README = (ROOT / "README.md").read_text()
-(START,) = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
+START, CONNECT, FETCH, PACKAGE, PUBLISH, DEPENDENCY = (
+    text for _, text in page_blocks(README, "## Quick start")
+)
 GUIDE = "operations/install.md"
-VERIFY, _ = blocks(GUIDE, "Verify the installation")
+(VERIFY,) = blocks(GUIDE, "Verify the installation")
 TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
-(MIRROR,) = blocks(GUIDE, "Try the mirror")
 _, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
 (IN_CHECKOUT,) = set(re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text()))
 FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
@@ -72,9 +75,8 @@ def paste(machine, shell, text):
 @pytest.mark.parametrize("shell", ["bash --norc", "zsh -f"], ids=["bash", "zsh"])
 def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
-    start, *_ = START.splitlines()
     try:
-        greeted = machine.run(start)
+        greeted = machine.run(START)
         assert len(greeted.splitlines()) <= 12, greeted
         machine.run(first_run(greeted))
         output = paste(machine, shell, f"{IN_CHECKOUT}\n{TRIAL}ls deps/acme_hello && cat mix.lock")
@@ -91,10 +93,10 @@ def test_the_trial_uses_a_private_package_and_removes_its_profile(tmp_path, shel
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
     try:
         with socket.create_server(("127.0.0.1", 4000)):  # Phoenix
-            assert "set HEXHUB_PORT" in machine.try_run(START.splitlines()[0]).text
+            assert "set HEXHUB_PORT" in machine.try_run(START).text
             (other_port,) = re.findall(r"`export HEXHUB_PORT=(\d+)`", README)
             machine.environment["HEXHUB_PORT"] = other_port
-            machine.run(first_run(machine.run(START.splitlines()[0])))
+            machine.run(first_run(machine.run(START)))
             output = paste(machine, shell, f"{IN_CHECKOUT}\n{TRIAL}{UNDO}ls scripts/cluster.sh")
     finally:
         machine.run("./scripts/cluster.sh stop")
@@ -131,19 +133,41 @@ def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:
         machine.run(stop_all)
 
 
-def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) -> None:
+def new_project(name, position, lines):
+    """Return the commands that enter a new project, with lines before a text in its mix.exs."""
+    edit = f"sed -i {shlex.quote(f's|{position}|{lines.strip()} &|')} mix.exs"
+    return f"cd ~ && mix new {name} && cd {name} && {edit}\n"
+
+
+def test_the_readme_fetches_publishes_and_survives_an_outage(tmp_path: Path) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
+    client = hex_clients.require("current")
+    path = f"{client.home / 'bin'}:{os.environ['PATH']}"
+    machine.environment |= {"MIX_HOME": str(client.home), "PATH": path}
     upstream, key = Registry("hexpm"), tmp_path / "upstream.pem"
     upstream.add(tarball("jason", "1.0.0", mix_project("jason", "1.0.0")))
     key.write_bytes(PEM)
-    # The mock cannot sign as hex.pm.
-    fetch = MIRROR.replace("elixir -e", f"mix hex.repo set hexpm --public-key {key}\nelixir -e")
+    # The mock cannot sign as hex.pm. Each run of these commands has an empty client cache.
+    connect = f"exec 2>&1\n{CONNECT}mix hex.repo set hexpm --public-key {key}\n"
+    deps = "# {:dep_from_hexpm"
     try:
         with upstream.build().serve() as url:
             machine.environment |= mirroring(url, key)
-            assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{fetch}")
-        assert not (tmp_path / "home/.hex/hex.config").exists()
-        assert "Getting jason" in machine.run(fetch)
+            machine.run(first_run(machine.run(START)))
+            output = machine.run(
+                connect
+                + new_project("blog", deps, '{:jason, "~> 1.0"},')
+                + FETCH
+                + new_project("acme_hello", "deps: deps()", PACKAGE)
+                + f"echo y | {PUBLISH}"
+                + new_project("shop", deps, DEPENDENCY)
+                + f"{FETCH}mix run -e 'IO.puts(\"Hello, #{{AcmeHello.hello()}}\")'"
+            )
+        assert "Getting jason" in output
+        assert output.endswith("Hello, world\n")
+        assert not re.search(r"(?i)\b(warn(ing)?|error)\b|hexhub: target", output), output
+        assert not (machine.home / ".hex/hex.config").exists()
+        assert "Getting jason" in machine.run(f"{connect}cd ~/blog && rm -r deps mix.lock\n{FETCH}")
     finally:
         machine.run("./scripts/cluster.sh stop")
 
