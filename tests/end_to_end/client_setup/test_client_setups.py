@@ -43,8 +43,8 @@ pytestmark = pytest.mark.subject("setup")
 
 LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
-TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate"
-"""By test_plain_setup.py and test_developer_guide.py, or only for the public repository."""
+TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate|mix, CI, .*with an API key"
+"""By test_plain_setup.py, test_developer_guide.py and test_onboarding.py, or only for the public repository."""
 
 
 def library(name, **requirements):

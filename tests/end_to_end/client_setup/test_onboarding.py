@@ -130,7 +130,8 @@ def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
 @pytest.mark.mix
 def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_path):
     require("jq")
-    job = yaml.safe_load(copy(admin.get("/setup"), "mix, CI, GitLab CI: Publish"))["publish"]
+    label = "mix, CI, GitLab CI: Publish to acme without"
+    job = yaml.safe_load(copy(admin.get("/setup"), label))["publish"]
     script = without_installation("\n".join(job["script"]))
     project = write_project(tmp_path, "core", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
     with issuing_beside() as issuer:
@@ -158,9 +159,9 @@ def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_pat
 
 @pytest.mark.mix
 def test_a_ci_job_publishes_with_a_stored_key(admin, machine, private_release, tmp_path):
-    guide = admin.get("/help/manual/publishing")
-    (script,) = yaml.safe_load(copy(guide, "GitLab CI"))["publish"]["script"]
-    steps = yaml.safe_load(copy(guide, "GitHub Actions"))["jobs"]["publish"]["steps"]
+    page, label = admin.get("/setup"), "mix, CI, {}: Publish to acme with an API key"
+    (script,) = yaml.safe_load(copy(page, label.format("GitLab CI")))["publish"]["script"]
+    steps = yaml.safe_load(copy(page, label.format("GitHub Actions")))["jobs"]["publish"]["steps"]
     assert steps[-1]["run"].strip() == script
     project = write_project(tmp_path, "stored", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
 
