@@ -25,7 +25,6 @@ from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import jobs, pipeline
 from hexhub.sites.web.common import lockouts, pages
-from hexhub.sites.web.common.formatting import pluralize
 
 routes = Routes(pipeline.administration)
 

@@ -26,7 +26,6 @@ from hexhub.services.sso.sso_group_roles import apply_removal, apply_to_all
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.sites.web.common.formatting import pluralize
 
 routes = Routes(pipeline.administration)
 
