@@ -47,7 +47,9 @@ def test_production_takes_at_most_ten_commands():
 
 def test_the_production_page_installs_a_hub_with_backups(hub):
     assert f"https://{HOST}/" in hub.installed.stdout  # the link for the password
-    assert "hexhub: target: the systemd service (/var/lib/hexhub)" in hub.installed.stderr
+    assert "hexhub: target" not in hub.installed.stderr  # the machine has no other node
+    settings = hub.run("cat /etc/hexhub/hexhub.toml").stdout
+    assert (settings.count(" = "), settings.count("anonymous_read")) == (7, 1), settings
     certified = f"curl -sfo /dev/null --cacert {CA} https://{HOST}/health/ready"
     hub.run(f"until {certified}; do sleep 0.2; done")
     assert_serves(hub, hub.key, f"--cacert {CA} https://{HOST}")
