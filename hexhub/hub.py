@@ -52,7 +52,6 @@ from hexhub.services.jobs.jobs import Jobs
 from hexhub.services.limits.failed_attempts import FailedAttempts
 from hexhub.services.limits.rate_limits import Limits
 from hexhub.services.mail import Sender
-from hexhub.services.object_copying.backlog import Backlogs
 from hexhub.services.object_copying.storage_migration import StorageMigration
 from hexhub.services.oidc.openid import Issuers
 from hexhub.services.oidc.sso_client import Provider
@@ -68,6 +67,7 @@ from hexhub.services.usage.download_history import DownloadRecorder
 from hexhub.services.usage.usage_counters import UsageCounters
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.copying.backlog import Backlogs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.timings import Timings

@@ -90,8 +90,6 @@ from hexhub.services.jobs.jobs import Jobs
 from hexhub.services.limits.failed_attempts import FailedAttempts
 from hexhub.services.limits.rate_limits import Limits
 from hexhub.services.mail import Sender
-from hexhub.services.object_copying.backfill import Backfill
-from hexhub.services.object_copying.backlog import Backlogs
 from hexhub.services.repositories.filtered import FilteredRepositories
 from hexhub.services.repositories.git_remotes import GitRemotes
 from hexhub.services.repositories.hosted import HostedRegistry
@@ -116,6 +114,8 @@ from hexhub.sites import (
 from hexhub.storage import Storage
 from hexhub.storage.backends import backfill_target_of, layers_of
 from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.copying.backfill import Backfill
+from hexhub.storage.copying.backlog import Backlogs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 

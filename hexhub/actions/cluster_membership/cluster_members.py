@@ -16,7 +16,7 @@ from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
 from hexhub.schema import empty_node
-from hexhub.services.object_copying.backfill import Backlog
+from hexhub.storage.copying.backfill import Backlog
 
 RENAME_ADVICE = "set a different NODE_NAME on each node, and restart it"
 

@@ -44,10 +44,10 @@ from hexhub.runtime.task_runner import for_each
 from hexhub.schema import empty_node, schema
 from hexhub.storage import Blob, Storage
 from hexhub.storage.backends import backend_of
+from hexhub.storage.copying.verified_copy import NO_COPY, read_verified
 from hexhub.storage.ownership import ledger
 from hexhub.storage.ownership.storage_ownership import DETACHED_ADVICE
 from hexhub.storage.spool import one_chunk
-from hexhub.storage.verified_copy import NO_COPY, read_verified
 
 CHUNK = 1 << 20
 IN_MEMORY_MAX = 2 << 20

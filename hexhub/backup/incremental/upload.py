@@ -26,8 +26,8 @@ from hexhub.domain.core import mail_queue, objects
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import Mail
 from hexhub.storage import Spooled
+from hexhub.storage.copying.verified_copy import NO_COPY, copy_object
 from hexhub.storage.spool import Spool
-from hexhub.storage.verified_copy import NO_COPY, copy_object
 
 CHUNKS_PER_PAGE = 8
 EXPORTS_MAX = 4

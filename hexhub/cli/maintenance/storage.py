@@ -267,7 +267,7 @@ def _query_cached(options: Options, corrupt: set[str]) -> set[str]:
 
 async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]:
     from hexhub.node.wiring import components
-    from hexhub.services.object_copying.migrate import MigrationReport, migrate
+    from hexhub.storage.copying.migrate import MigrationReport, migrate
     from hexhub.storage.disk.local import LocalStorage, is_read_only
     from hexhub.storage.s3.storage import S3Storage
     from hexhub.storage.spool import Spool

@@ -28,7 +28,6 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.runtime.local.backup_volume import BackupVolume
 from hexhub.runtime.outbound.http_client import Client
-from hexhub.services.object_copying.backfill import Backfill
 from hexhub.services.oidc.openid import Issuers
 from hexhub.services.oidc.sso_client import Provider, ProviderSettings
 from hexhub.services.repositories.image_proxy import ImageProxy
@@ -38,6 +37,7 @@ from hexhub.storage.caches import replica_cache
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
+from hexhub.storage.copying.backfill import Backfill
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member_backends import MemberBucket, MemberDisk

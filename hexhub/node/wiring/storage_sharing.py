@@ -16,12 +16,12 @@ from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
 from hexhub.node.wiring import components, storage_ownership
-from hexhub.services.object_copying.pair import Backend, StoragePair
 from hexhub.services.object_copying.storage_migration import StorageMigration
 from hexhub.services.object_copying.storage_sharing import StorageSharing
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
 from hexhub.storage.caches.replica_cache import ReplicaCache
+from hexhub.storage.copying.pair import Backend, StoragePair
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member_backends import MemberDisk
 from hexhub.storage.s3 import client as s3_client

@@ -1,1 +1,1 @@
-"""Tracks which members and storages need each object, and copies it there."""
+"""Decides from the tables which members and storages need each object, and has it copied."""

@@ -20,10 +20,10 @@ from hexhub.domain.operations import complete_mirror
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.runtime.task_runner import Task, for_each
 from hexhub.schema import CachedFile
-from hexhub.services.object_copying.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, fetches_on_demand, layers_of
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.copying.backfill import BATCH, CONCURRENCY, SETTLE_S, Backfill
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_reserve import NEARLY_FULL_MAX
 from hexhub.storage.fetch_queue import FetchQueue

@@ -29,9 +29,9 @@ from hexhub.domain.operations.storage_migration import Kind, Migration
 from hexhub.errors import HubError, NotFound, StateConflict, Unavailable
 from hexhub.runtime.task_runner import Task, describe, for_each
 from hexhub.schema import Setting
-from hexhub.services.object_copying.pair import StoragePair
 from hexhub.services.object_copying.storage_sharing import BUCKET_SETTINGS, StorageSharing
 from hexhub.storage.bucket_comparison import Progress, StorageReport
+from hexhub.storage.copying.pair import StoragePair
 from hexhub.storage.damage import Damaged
 from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.timings import Timings

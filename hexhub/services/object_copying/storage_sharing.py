@@ -27,9 +27,9 @@ from hexhub.errors import HubError, Unavailable
 from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import Setting
-from hexhub.services.object_copying.pair import StoragePair
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.bucket_comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
+from hexhub.storage.copying.pair import StoragePair
 from hexhub.storage.member_backends import MemberBucket
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
 

@@ -20,7 +20,6 @@ from hexhub.errors import Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.services.object_copying.backfill import Backlog
 from hexhub.sites.operator.framework.pipeline import (
     LOCAL,
     READ,
@@ -31,6 +30,7 @@ from hexhub.sites.operator.framework.pipeline import (
 from hexhub.sites.operator.framework.specs import Query, Scope, Spec, json_response
 from hexhub.sites.operator.maintenance.settings import DIFFERENCE
 from hexhub.sites.shared.administration import cluster_requests
+from hexhub.storage.copying.backfill import Backlog
 
 routes = Routes(operator_pipeline)
 

@@ -2,7 +2,7 @@
 
 from contextlib import AsyncExitStack
 
-from hexhub.services.object_copying.migrate import migrate
+from hexhub.storage.copying.migrate import migrate
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage.object_io import inaccessible, put

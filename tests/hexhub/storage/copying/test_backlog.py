@@ -3,8 +3,8 @@
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
-from hexhub.services.object_copying.backfill import Backlog
-from hexhub.services.object_copying.backlog import Backlogs
+from hexhub.storage.copying.backfill import Backlog
+from hexhub.storage.copying.backlog import Backlogs
 from tests.hexhub.storage.peer_nodes import storage_nodes
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage.backends import layers_of
+from hexhub.storage.copying.verified_copy import read_verified
 from hexhub.storage.damage import Damaged
-from hexhub.storage.verified_copy import read_verified
 from tests.hexhub import hubs
 from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.decay import decay

@@ -19,8 +19,8 @@ from hexhub.domain.core import objects
 from hexhub.errors import StorageFull
 from hexhub.runtime.task_runner import TaskRunner
 from hexhub.schema import CachedFile, schema
-from hexhub.services.object_copying import backfill
-from hexhub.services.object_copying.backfill import Backfill, Backlog
+from hexhub.storage.copying import backfill
+from hexhub.storage.copying.backfill import Backfill, Backlog
 from hexhub.storage.disk import disk_reserve
 from tests.hexhub.storage.maintenance import cache_file, publish
 from tests.hexhub.storage.peer_nodes import StorageNode, storage_nodes

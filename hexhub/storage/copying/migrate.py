@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 
 from hexhub.errors import HubError, NotFound
 from hexhub.storage import Storage
+from hexhub.storage.copying.verified_copy import copy_object
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
-from hexhub.storage.verified_copy import copy_object
 
 
 @dataclass

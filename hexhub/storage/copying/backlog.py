@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import ClusterError, Node
-from hexhub.services.object_copying.backfill import Backfill, Backlog
+from hexhub.storage.copying.backfill import Backfill, Backlog
 from hexhub.timings import Timings
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ import structlog
 from hexhub.errors import HubError, Unavailable
 from hexhub.runtime.shielding import shield
 from hexhub.storage import Spooled, Storage
+from hexhub.storage.copying.verified_copy import copy_object
 from hexhub.storage.member_backends import MemberBucket, MemberDisk
 from hexhub.storage.spool import Spool
-from hexhub.storage.verified_copy import copy_object
 
 CHECK_TIMEOUT_S = 8.0
 

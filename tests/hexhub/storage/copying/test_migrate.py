@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from hexhub.services.object_copying.migrate import MigrationReport, migrate
+from hexhub.storage.copying.migrate import MigrationReport, migrate
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool

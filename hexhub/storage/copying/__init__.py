@@ -1,0 +1,1 @@
+"""Copies of stored objects: backfill to this node, migrations, and verified reads for backups."""
