@@ -77,7 +77,7 @@ def test_the_production_page_installs_a_hub_with_backups(hub):
 def test_the_rotation_page_replaces_the_root_secret(hub):
     previous = hub.run("cat /var/lib/hexhub/secret").stdout
     rotate, *_ = whole_page("secret-rotation.md")
-    (repair,) = blocks("reference/key-rotation.md", "Repair values that cannot be decrypted")
+    (repair,) = blocks("operations/secret-rotation.md", "Repair values that cannot be decrypted")
     printed = hub.run(rotate).text + hub.run(repair).text
     secret = hub.run("cat /var/lib/hexhub/secret").stdout
     assert secret == hub.run("cat /etc/hexhub/new-secret").stdout

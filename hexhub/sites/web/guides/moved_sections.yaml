@@ -51,8 +51,8 @@ clients:
   dev-containers-and-buildpacks: reference/clients#dev-containers-and-buildpacks
   docker: clients#fetch-private-dependencies-in-a-dockerfile
   erlangmk: reference/clients#erlangmk
-  github-actions: publishing#github-actions
-  gitlab-ci: publishing#gitlab-ci
+  github-actions: publishing#publish-from-ci
+  gitlab-ci: publishing#publish-from-ci
   gleam: gleam#use-the-hub-as-gleams-mirror
   http-proxy: reference/clients#http-proxy
   laptop: developers#set-up-your-laptop
@@ -203,14 +203,9 @@ operations/cluster:
 operations/docker:
   run-compose-behind-another-proxy: operations/reverse-proxy#run-compose-behind-another-proxy
 operations/install:
-  customize-the-unit: operations/install#customize-the-unit
-  environment-file: operations/install#environment-file
   installation-reference: operations/install
-  macos: operations/install#macos
   publish-a-first-package-from-a-script: operations/install#publish-and-fetch-a-private-package
   schema-and-upgrade-checks: reference/upgrade-notes#schema-and-upgrade-checks
-  systemd: operations/install#systemd
-  worker-processes: operations/install#worker-processes
 operations/kubernetes:
   client-ip-addresses: reference/kubernetes#client-ip-addresses
   configuration-as-code: reference/kubernetes#configuration-as-code
@@ -340,6 +335,8 @@ publishing:
   add-the-dependency: developers#add-the-dependency
   browse-packages-and-compare-versions: developers#browse-packages-and-compare-versions
   common-errors: developers#common-errors
+  github-actions: publishing#publish-from-ci
+  gitlab-ci: publishing#publish-from-ci
   dependencies-of-a-private-package: reference/clients#dependencies-of-a-private-package
   developer-guide-fetch-and-publish-packages: developers
   errors-when-fetching: developers#errors-when-fetching
@@ -415,26 +412,10 @@ trusted-publishing:
   trusted-publishing-reference: trusted-publishing
   workload-identity-conditions: trusted-publishing#workload-identity-in-hex-26
 upstream-signing:
-  change-an-upstreams-public-key: upstream-signing#change-an-upstreams-public-key
-  check-the-newest-clients-against-hexpm: upstream-signing#check-the-newest-clients-against-hexpm
-  effects-of-a-signature-failure: upstream-signing#effects-of-a-signature-failure
-  import-unsigned-files: upstream-signing#import-unsigned-files
-  key-lists-and-freshness-headers: upstream-signing#key-lists-and-freshness-headers
-  scope-of-tls-only-verification: upstream-signing#scope-of-tls-only-verification
-  tested-clients: upstream-signing#tested-clients
   upstream-signing: upstream-signing
   upstream-signing-reference: upstream-signing
-  vulnerabilities-of-the-fallback-clients: upstream-signing#vulnerabilities-of-the-fallback-clients
 vendor-repositories:
   add-an-upstream: vendor-repositories#add-a-vendors-repository-as-an-upstream
-  caching-prefetch-and-air-gap: vendor-repositories#caching-prefetch-and-air-gap
-  connection-test: vendor-repositories#connection-test
-  depend-on-a-vendors-package: vendor-repositories#depend-on-a-vendors-package
-  hubyaml: vendor-repositories#hubyaml
-  limits: vendor-repositories#limits
-  name-privacy: vendor-repositories#name-privacy
-  update-an-older-profile: vendor-repositories#update-an-older-profile
-  urls-signatures-and-keys: vendor-repositories#urls-signatures-and-keys
   vendor-repository-reference: vendor-repositories
 vulnerability-gate:
   alerts: reference/vulnerability-gate#alerts
