@@ -45,7 +45,7 @@ pytest.register_assert_rewrite(
 )
 
 GRACE_S = 60
-"""What a test whose time is over has for clearing up."""
+"""The time that a test has for teardown after its timeout."""
 
 iris.use()
 _stderr = pytest.StashKey[int]()
@@ -80,7 +80,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Thousands of tests and modules stay until the end: the collector need not look at them again."""
+    """Exempt the collected tests and modules from garbage collection: they live until exit."""
     # On its first use, Hypothesis checks that something refers to its random number generator.
     # `gc.get_referrers` omits frozen objects, which on Python 3.14 include that referrer.
     given(strategies.none())(lambda _: None)()
@@ -89,7 +89,7 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """How members are cut off from one another, which depends on where the tests run."""
+    """Report how the chaos tests partition members, which depends on the machine."""
     ran = (
         getattr(each, "nodeid", "")
         for kind in terminalreporter.stats.values()

@@ -13,7 +13,7 @@ from tests.support.polling import eventually
 
 SECRET = b"the secret of the tests' cluster"
 SECONDS = 120.0
-"""How long something may take that does happen: a busy machine is no fault of the store's."""
+"""A generous timeout, so that a busy machine fails no test."""
 
 
 def get(node: Node, record: type[Record], *key: str) -> Any:
@@ -64,7 +64,7 @@ class Members:
         return a, b, c
 
     async def leader(self, *nodes: Node) -> Node:
-        """Whoever of these leads, once one does."""
+        """Wait until one of these nodes is the leader, and return it."""
         await eventually(lambda: any(node.raft.ready for node in nodes))
         return next(node for node in nodes if node.raft.ready)
 

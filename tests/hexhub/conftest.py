@@ -34,10 +34,10 @@ EVERY_FACE = frozenset(
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Have the tests of these modules meet each face that a hub can have."""
+    """Parametrize the tests of these modules with every serving mode."""
     module = metafunc.module.__name__.removeprefix("tests.hexhub.")
     if module in EVERY_FACE and "face" in metafunc.fixturenames:
-        # What a test patches here is another thing in a process of its own.
+        # A monkeypatch does not affect a reader process.
         others = FACES[1:2] if "monkeypatch" in metafunc.fixturenames else FACES[1:]
         faces = ["hot", *(pytest.param(name, marks=pytest.mark.long) for name in others)]
         metafunc.parametrize("face", faces, indirect=True, scope="module")
@@ -45,7 +45,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.fixture(scope="module")
 def face(request: pytest.FixtureRequest) -> str:
-    """How the hub of a test answers (hubs.running)."""
+    """How the test's hub serves requests. See `hubs.running`."""
     return str(getattr(request, "param", "hot"))
 
 
@@ -93,7 +93,7 @@ def upstream_keys(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]
 
 @pytest.fixture
 async def pair(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterator[Pair]:
-    """A mirror with nothing kept, and its upstream with nothing published."""
+    """A mirror with an empty cache, and its upstream with no packages."""
     async with mirrors.mirroring(tmp_path, upstream_keys) as running:
         yield running
         assert not running.hub.faults, running.hub.faults[0]

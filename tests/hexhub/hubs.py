@@ -48,7 +48,7 @@ DRAIN_S = 20.0
 ERLANG = "application/vnd.hex+erlang"
 JSON = "application/json"
 signing_key.load_private_key = functools.cache(signing_key.load_private_key)
-"""All hubs of a test process bring the same key. To test its numbers was half of their start."""
+"""All test hubs share one key. Validating it took half of each hub's startup time."""
 AGENT = "hex_core/0.19.0 hex/2.5.0 (elixir/1.18.0) (OTP/27) (erts/15.0)"
 ENTRY_AGENT = "hex_core/0.19.0 (OTP/27) (erts/15.0)"
 """mix receives 200 for a blocked package too, so a test of the status must not send its agent."""
@@ -80,7 +80,7 @@ class Response:
 
 
 class Person:
-    """Someone who calls the hub; `authorization` is the header's value, None for nobody."""
+    """A client of the hub. `authorization` is the header's value, or None if anonymous."""
 
     def __init__(self, hub: TestHub, name: str | None, authorization: str | None) -> None:
         self.hub = hub
@@ -97,7 +97,7 @@ class Person:
         data: bytes | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Response:
-        """Ask as this person. `json` or `erlang` is a body in that format, `data` a raw one."""
+        """Send a request. `json` or `erlang` is a body in that format, and `data` a raw one."""
         sent = {"User-Agent": ENTRY_AGENT if REGISTRY_ENTRY.fullmatch(path) else AGENT}
         if self.authorization is not None:
             sent["Authorization"] = self.authorization
@@ -172,7 +172,7 @@ class TestHub:
     ) -> None:
         self.hub = hub
         self.readers = readers
-        """The processes that answer for it, if there are any."""
+        """The hub's reader processes, if any."""
         self.folder = folder
         """Where `data/` is."""
         self.session = session
@@ -180,7 +180,7 @@ class TestHub:
         self.clock = clock
         self.timings = clock.timings
         self.faults = faults
-        """Tracebacks of errors that the hub answered with 500, or broke off for."""
+        """Tracebacks of errors that caused a 500 response or an aborted connection."""
         self.nobody = Person(self, None, None)
 
     async def run_until_idle(self) -> None:
@@ -195,12 +195,12 @@ class TestHub:
         await self.run_until_idle()
 
     async def counted(self) -> None:
-        """Have what readers have counted known here."""
+        """Collect the counters of the reader processes."""
         if self.readers is not None:
             await self.readers.collect()
 
     def undocumented(self) -> list[str]:
-        """What docs/reference/events.md lacks about the changes that were made here."""
+        """Return what docs/reference/events.md omits about this hub's audit events."""
         with self.hub.store.view() as view:
             found = {undocumented(row.action, row.params) for row in view.scan(AuditRecord)}
         return sorted(each for each in found if each)
@@ -260,17 +260,17 @@ class TestHub:
         return Person(self, name, secret)
 
     def traces(self) -> list[str]:
-        """What lies on disk beside the tables: objects, and bodies on their way in."""
+        """List the stored objects and spooled uploads on disk."""
         data = self.folder / "data"
         found = [path for part in ("storage", "spool") for path in (data / part).rglob("*")]
         return sorted(str(path.relative_to(data)) for path in found if path.is_file())
 
     async def disable(self, name: str) -> None:
-        """Switch an account off, as the operator does."""
+        """Disable an account as the operator."""
         await self.hub.store.transact(users.disable, OPERATOR, name, self.hub.now())
 
     def basic(self, name: str, password: str) -> Person:
-        """Someone who signs each request with a password."""
+        """Return a client that uses Basic authentication."""
         encoded = base64.b64encode(f"{name}:{password}".encode()).decode()
         return Person(self, name, f"Basic {encoded}")
 
@@ -327,7 +327,7 @@ async def running(
         hub = await stack.enter_async_context(app.open_hub(loaded, clock=clock))
         if face == "readers":  # elsewhere, cached responses must expire by the test clock
             clock.moved = hub.topics.invalidate_all
-        # As slow as a guesser deserves, passwords would be most of the time of a test run.
+        # Production-strength password hashing would dominate the test run's time.
         hub.auth.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
         server = app.public_site(loaded, hub, metrics, log, use_cache=face != "cold")
         runner = ServerRunner(server)
@@ -348,12 +348,12 @@ async def running(
 
 
 def quiet_log(faults: list[str]) -> Any:
-    """A logger that prints nothing, and keeps the errors that nobody foresaw."""
+    """A logger that prints nothing, and records unexpected exceptions."""
     return structlog.wrap_logger(structlog.PrintLogger(), processors=[_error_recorder(faults)])
 
 
 def _error_recorder(faults: list[str]) -> Any:
-    """A processor that prints nothing, and keeps the errors that nobody foresaw."""
+    """A processor that drops every event, and records unexpected exceptions."""
 
     def note(logger: Any, method: str, event: dict[str, Any]) -> Any:
         if method == "exception" or event.get("exc_info"):

@@ -30,7 +30,7 @@ WORKERS = os.environ.get("TEST_WORKERS", "1")
 
 @dataclass(frozen=True)
 class Response:
-    """One HTTP answer; header names in lower case."""
+    """An HTTP response, with lowercase header names."""
 
     status: int
     headers: Mapping[str, str]
@@ -42,7 +42,7 @@ class Response:
 
 @dataclass(frozen=True)
 class Output:
-    """What a finished command left behind."""
+    """The exit code and output of a finished command."""
 
     code: int
     stdout: str

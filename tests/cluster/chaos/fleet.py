@@ -24,16 +24,16 @@ from tests.ports import free_port
 ROOT = Path(__file__).parents[3]
 ANSWER_SECONDS = 12.0
 PATIENCE_SECONDS = 120.0
-"""How long something may take that does happen, on however slow a machine."""
+"""A generous timeout, so that a slow machine fails no test."""
 CLIENT_SECONDS = 3.0
 
 
 class NoResponse(Exception):
-    """The member did not answer; nobody knows what became of the question."""
+    """The member did not respond, so the request's outcome is unknown."""
 
 
 class Refused(Exception):
-    """The member answered that it did not do it."""
+    """The member responded that it did not apply the request."""
 
 
 @dataclass
@@ -151,7 +151,7 @@ class Fleet:
         raise Refused(value) if kind == "no" else NoResponse(value)
 
     async def leader(self, seconds: float = PATIENCE_SECONDS) -> str:
-        """Who leads, once somebody does."""
+        """Wait for a leader, and return it."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             for name in list(self.running):
@@ -223,7 +223,7 @@ class Fleet:
 
 @dataclass
 class Operation:
-    """One question of a client, and between which moments it was answered."""
+    """A client's request, with its start and end times."""
 
     kind: str
     title: str

@@ -38,7 +38,7 @@ CSRF = re.compile(r'name="csrf" value="([^"]+)"')
 
 @dataclass(frozen=True)
 class Caller:
-    """Somebody, by what they show. What they may do is worked out from the rest, in `routes`."""
+    """A caller and its credentials. `routes` derives its access from the other fields."""
 
     name: str
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -204,7 +204,7 @@ class World:
     async def boss(
         self, method: str, path: str, value: object = None, data: bytes | None = None
     ) -> Response:
-        """Ask as boss, to set things up again."""
+        """Send a request as boss, to restore the test data."""
         return await self.site.send_request(method, path, self._boss, value=value, data=data)
 
     async def publish(self, name: str, version: str = "1.1.0") -> None:
