@@ -10,10 +10,10 @@ import pytest_asyncio
 
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.governed import GovernedPackage
-from tests.hexhub.hubs import FACES, Person, TestHub
+from tests.hexhub.hubs import SERVING_MODES, Person, TestHub
 from tests.hexhub.mirrors import Pair
 
-EVERY_FACE = frozenset(
+ALL_MODES_MODULES = frozenset(
     {
         "http.test_connections",
         "http.test_headers",
@@ -36,23 +36,23 @@ EVERY_FACE = frozenset(
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Parametrize the tests of these modules with every serving mode."""
     module = metafunc.module.__name__.removeprefix("tests.hexhub.")
-    if module in EVERY_FACE and "face" in metafunc.fixturenames:
+    if module in ALL_MODES_MODULES and "serving_mode" in metafunc.fixturenames:
         # A monkeypatch does not affect a reader process.
-        others = FACES[1:2] if "monkeypatch" in metafunc.fixturenames else FACES[1:]
-        faces = ["hot", *(pytest.param(name, marks=pytest.mark.long) for name in others)]
-        metafunc.parametrize("face", faces, indirect=True, scope="module")
+        others = SERVING_MODES[1:2] if "monkeypatch" in metafunc.fixturenames else SERVING_MODES[1:]
+        modes = ["hot", *(pytest.param(name, marks=pytest.mark.long) for name in others)]
+        metafunc.parametrize("serving_mode", modes, indirect=True, scope="module")
 
 
 @pytest.fixture(scope="module")
-def face(request: pytest.FixtureRequest) -> str:
+def serving_mode(request: pytest.FixtureRequest) -> str:
     """How the test's hub serves requests. See `hubs.running`."""
     return str(getattr(request, "param", "hot"))
 
 
 @pytest.fixture
-async def hub(tmp_path: Path, face: str) -> AsyncIterator[TestHub]:
+async def hub(tmp_path: Path, serving_mode: str) -> AsyncIterator[TestHub]:
     """A hub with nothing in it."""
-    async with hubs.running(tmp_path, face=face) as running:
+    async with hubs.running(tmp_path, face=serving_mode) as running:
         yield running
         assert not running.faults, running.faults[0]
         assert not running.undocumented(), running.undocumented()
@@ -71,9 +71,11 @@ def core(request: pytest.FixtureRequest) -> GovernedPackage:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def module_hub(tmp_path_factory: pytest.TempPathFactory, face: str) -> AsyncIterator[TestHub]:
+async def module_hub(
+    tmp_path_factory: pytest.TempPathFactory, serving_mode: str
+) -> AsyncIterator[TestHub]:
     """A hub for all tests of a module; those need `pytest.mark.asyncio(loop_scope="module")`."""
-    async with hubs.running(tmp_path_factory.mktemp("hub"), face=face) as running:
+    async with hubs.running(tmp_path_factory.mktemp("hub"), face=serving_mode) as running:
         yield running
         assert not running.faults, running.faults[0]
         assert not running.undocumented(), running.undocumented()

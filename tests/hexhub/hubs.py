@@ -43,7 +43,7 @@ from tests.hexhub.documented_events import undocumented
 from tests.support.clock import ManualClock
 
 SIGNING_KEY = Path(__file__).parents[1] / "golden/registry/private_key.pem"
-FACES = ("hot", "cold", "readers")
+SERVING_MODES = ("hot", "cold", "readers")
 DRAIN_S = 20.0
 ERLANG = "application/vnd.hex+erlang"
 JSON = "application/json"

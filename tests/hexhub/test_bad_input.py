@@ -34,7 +34,7 @@ LENIENT = {each["file"]: each for each in golden.load("lenient.json")}
 
 
 @pytest_asyncio.fixture(loop_scope="module")
-async def traceless(hub: TestHub) -> AsyncIterator[None]:
+async def assert_no_side_effects(hub: TestHub) -> AsyncIterator[None]:
     """Fails the test when it left anything in tables, storage, spool or registry."""
 
     async def state() -> Any:
@@ -57,7 +57,7 @@ def _refused(response: Response, field: str = "tar") -> None:
         assert 0 < len(response.errors["tar"]) < 1000
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 @pytest.mark.parametrize("file", sorted(BAD))
 async def test_golden_bad_tarballs_are_refused_by_both_routes(mara: Person, file: str) -> None:
     body = golden.read(f"bad/{file}")
@@ -124,7 +124,7 @@ def _linked(kind: bytes, name: str, target: str) -> bytes:
 MIB = 1024 * 1024
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 @pytest.mark.parametrize(
     "contents",
     [
@@ -147,7 +147,7 @@ async def test_unsafe_tarball_contents_are_rejected(
     _refused(await mara.publish(crafted(metadata(name), contents=contents())))
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 @pytest.mark.parametrize(
     "config",
     [
@@ -169,7 +169,7 @@ async def test_excessive_metadata_is_422(mara: Person, config: bytes) -> None:
     assert set(response.errors) <= {"tar", "name", "meta", "version", "requirements"}
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 @pytest.mark.parametrize(
     "outer",
     [
@@ -192,14 +192,14 @@ async def test_an_outer_archive_that_is_not_whole_is_refused(
     _refused(await mara.publish(crafted(metadata(name), outer=outer)))
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 async def test_every_cut_of_a_tarball_is_refused(mara: Person, name: str) -> None:
     body = package(name)
     for size in (0, 1, 511, 512, 513, 1024, 2048, body.index(b"contents.tar.gz") + 600):
         _refused(await mara.publish(body[:size]))
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 async def test_a_tarball_with_flipped_bytes_is_422(mara: Person, name: str) -> None:
     body = package(name)
     contents_at = body.index(b"contents.tar.gz")
@@ -210,7 +210,7 @@ async def test_a_tarball_with_flipped_bytes_is_422(mara: Person, name: str) -> N
         assert response.status == 422
 
 
-@pytest.mark.usefixtures("traceless")
+@pytest.mark.usefixtures("assert_no_side_effects")
 async def test_a_rejected_tarball_is_not_stored(hub: TestHub, mara: Person, name: str) -> None:
     """Nothing that a rule refuses stays in storage."""
     refused = [

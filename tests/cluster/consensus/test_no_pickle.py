@@ -15,7 +15,7 @@ FRAGMENT = {"transmission": "finish", "data": pickle.dumps((b"", 1, 1))}
 
 
 @pytest.fixture
-def unpickled(monkeypatch):
+def unpickle_calls(monkeypatch):
     """Record each call, because a Raft thread's exception does not reach the test."""
     calls = []
     for module in (pickle, pysyncobj.pickle):
@@ -29,7 +29,7 @@ def test_the_decoder_drops_the_fields_that_pysyncobj_unpickles():
     assert messages.decode(messages.encode(message | FRAGMENT)) == message
 
 
-async def test_a_cluster_unpickles_nothing_that_members_send(unpickled, members, monkeypatch):
+async def test_a_cluster_unpickles_nothing_that_members_send(unpickle_calls, members, monkeypatch):
     encode, sent = messages.encode, set()
 
     def encode_with_fragment(message):
@@ -49,4 +49,4 @@ async def test_a_cluster_unpickles_nothing_that_members_send(unpickled, members,
     await members.leader(b, c)
     assert await written(c, increment, "counter") == 5
     assert {"append_entries", "apply_command", "request_vote", "snapshot"} <= sent
-    assert unpickled == []
+    assert unpickle_calls == []

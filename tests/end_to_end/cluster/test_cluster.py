@@ -55,7 +55,7 @@ def mara(three: Members) -> str:
 
 
 @pytest.fixture(autouse=True)
-def _whole(three: Members) -> None:
+def _restart_stopped_nodes(three: Members) -> None:
     """Every test begins with all three."""
     for node in three:
         if not node.runs:

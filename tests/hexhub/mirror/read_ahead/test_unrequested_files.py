@@ -23,7 +23,7 @@ pytestmark = pytest.mark.extended
 
 
 @pytest.fixture(autouse=True)
-async def walked(world, node):
+async def completed_read_ahead(world, node):
     await release(world, node)
     assert unrequested(node) == WALKED
 

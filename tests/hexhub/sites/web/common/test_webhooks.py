@@ -16,7 +16,7 @@ SLACK = "https://hooks.slack.com/services/T000/B000/abcdefghx7Qf"
 
 
 @pytest.fixture
-async def hub_with_people(hub: TestHub) -> TestHub:
+async def hub_with_users(hub: TestHub) -> TestHub:
     await hub.user("root", password=PASSWORD, admin=True)
     mara = await hub.user("mara", password=PASSWORD)
     await hub.user("tomas", password=PASSWORD)
@@ -29,9 +29,9 @@ async def hub_with_people(hub: TestHub) -> TestHub:
     ("who", "base"), [("mara", "/orgs/acme/webhooks"), ("root", "/admin/webhooks")]
 )
 async def test_the_form_creates_and_validates_a_chat_webhook(
-    hub_with_people: TestHub, who: str, base: str
+    hub_with_users: TestHub, who: str, base: str
 ) -> None:
-    hub = hub_with_people
+    hub = hub_with_users
     browser = Browser(hub)
     await browser.sign_in(who, PASSWORD)
     added = await browser.send(base, base, url=SLACK, which="some")
@@ -61,9 +61,9 @@ async def test_the_form_creates_and_validates_a_chat_webhook(
 
 
 async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
-    hub_with_people: TestHub,
+    hub_with_users: TestHub,
 ) -> None:
-    hub, base = hub_with_people, "/admin/webhooks"
+    hub, base = hub_with_users, "/admin/webhooks"
     browser = Browser(hub)
     await browser.sign_in("root", PASSWORD)
     async with receiver() as inbox, sending(hub):
@@ -90,8 +90,8 @@ async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
         assert first.id == second.id
 
 
-async def test_non_administrators_cannot_open_webhook_pages(hub_with_people: TestHub) -> None:
-    browser = Browser(hub_with_people)
+async def test_non_administrators_cannot_open_webhook_pages(hub_with_users: TestHub) -> None:
+    browser = Browser(hub_with_users)
     await browser.sign_in("tomas", PASSWORD)
     assert (await browser.get("/orgs/acme/webhooks")).status == 403
     assert (await browser.get("/admin/webhooks")).status == 404
