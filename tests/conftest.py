@@ -52,7 +52,7 @@ _stderr = pytest.StashKey[int]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.stash[_stderr] = os.dup(2)  # while it is not yet captured
+    config.stash[_stderr] = os.dup(2)  # before pytest captures it
     run_directory.path()  # before the workers start
     gc.set_threshold(20_000)  # the default of 700 collects several times per import or request
 

@@ -35,7 +35,7 @@ def is_valid_syntax(term: str, value: str) -> bool:
 
 
 def use() -> None:
-    """Have `jsonschema` find this in the place of the package; call it before that is imported."""
+    """Register this module in place of the package. Call it before importing `jsonschema`."""
     module = ModuleType(NAME, __doc__)
     module.is_valid_syntax = is_valid_syntax  # type: ignore[attr-defined]
     sys.modules.setdefault(NAME, module)

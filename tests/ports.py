@@ -1,4 +1,4 @@
-"""Ports for the processes that tests start: none is handed out twice, nor taken by a connection."""
+"""Allocates ports for test processes. None is reused, or taken by an outgoing connection."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ import itertools
 import os
 import socket
 
-# Below the range from which systems take the near end of a connection (32768 and up on Linux), so
-# that nothing slips in between asking and listening. Test processes that run side by side start
-# far from one another.
+# This is below the ephemeral range (32768 and up on Linux), so no connection takes a port between
+# its allocation and its use. Concurrent test processes start at distant ports.
 _LOWEST, _HIGHEST = 10_000, 32_000
 # A node without CLUSTER_PORT also listens on PORT + 1000, so every second thousand is left free.
 _USABLE = [port for port in range(_LOWEST, _HIGHEST) if port // 1000 % 2 == 0]
@@ -31,7 +30,7 @@ use_part(
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of the loopback that nobody listens on, all different."""
+    """Return distinct, free loopback ports."""
     found: list[int] = []
     while len(found) < count:
         port = _ports[next(_next) % len(_ports)]
@@ -45,5 +44,5 @@ def free_ports(count: int) -> list[int]:
 
 
 def free_port() -> int:
-    """One of them."""
+    """Return one free loopback port."""
     return free_ports(1)[0]

@@ -35,7 +35,7 @@ in_gate = False
 
 
 def require(program: str) -> None:
-    """Skip without it on a developer's machine; fail in CI, where it has to be."""
+    """If the program is missing, skip the test on a developer's machine, and fail it in CI."""
     if in_default_tier and program not in DEFAULT_TIER:
         pytest.fail(f"the default tier does not install {program}: mark this test `release`")
     if in_gate and program not in GATE:
@@ -55,7 +55,7 @@ def not_installed(what: str) -> None:
 
 
 def skip_or_fail(reason: str) -> None:
-    """What a test needs is not here: skip, or fail in CI, where it has to be."""
+    """Report a missing requirement: skip the test, or fail it in CI."""
     if os.environ.get("CI") == "true":
         pytest.fail(f"{reason}, and CI has to run this")
     pytest.skip(reason)

@@ -1,4 +1,4 @@
-"""Nodes of the test schema in directories of their own, closed at the end."""
+"""Nodes of the test schema, each in its own directory. They are closed after the test."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ OpenNode = Callable[..., Awaitable[Node]]
 
 @pytest.fixture
 async def open_node(tmp_path: Path) -> AsyncIterator[OpenNode]:
-    """Open the node of this test; again after it was closed."""
+    """Open this test's node, or reopen it after it was closed."""
     opened: list[Node] = []
 
     async def open_(schema: Schema = tables.schema, **settings: Any) -> Node:
@@ -41,11 +41,15 @@ async def node(open_node: OpenNode) -> Node:
 
 @pytest.fixture
 async def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Members]:
-    """Several that may be one cluster. A write waits for whoever is slow for as long as it takes:
-    a second, as a program has it, would test this machine.
+    """Nodes that can form one cluster.
+
+    A write waits for slow members without a limit, because the default of one second would make the
+    tests depend on this machine's speed.
     """
     monkeypatch.setattr(store, "VISIBILITY_SECONDS", SECONDS)
-    monkeypatch.setattr(connection_manager, "PASSIVE_WAIT_SECONDS", 0.1)  # nobody is far away
+    monkeypatch.setattr(
+        connection_manager, "PASSIVE_WAIT_SECONDS", 0.1
+    )  # no member has network latency
     monkeypatch.setattr(membership, "RETRY_SECONDS", 0.05)
     instance = Members(tmp_path)
     yield instance

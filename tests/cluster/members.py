@@ -46,7 +46,7 @@ class Members:
         return await self.open(name, **more)
 
     async def join(self, name: str, target: Node, **more: Any) -> Node:
-        """A new member of the cluster of `target`, counted when this returns."""
+        """Add a member to the cluster of `target`, and wait until it is a voter."""
         node = await self.open(name, **more)
         await node.join(target.address)
         node = await self.reopen(name, **more)
@@ -73,7 +73,7 @@ class Members:
 
 
 class FakeDiscovery:
-    """A discovery that finds whoever is put in."""
+    """A discovery that returns the members that the test adds."""
 
     def __init__(self, *nodes: Node) -> None:
         self.found = peers_of(*nodes)
@@ -84,7 +84,7 @@ class FakeDiscovery:
         return self.found
 
     async def rounds(self, count: int) -> None:
-        """Until those who look for a cluster have looked so many times more, together."""
+        """Wait until the nodes have run discovery this many more times in total."""
         enough = self.asked + count
         await eventually(lambda: self.asked >= enough)
 
@@ -96,12 +96,12 @@ def peers_of(*nodes: Node) -> list[Peer]:
 
 
 def known(*nodes: Node) -> Fixed:
-    """A discovery that names these."""
+    """A discovery that returns these members."""
     return Fixed(peers_of(*nodes))
 
 
 async def written(node: Node, work: Any, *args: Any) -> Any:
-    """The result of a transaction, tried again while there is no leader."""
+    """Run a transaction, and retry it while there is no leader."""
     while True:
         try:
             return await node.store.transact(work, *args)

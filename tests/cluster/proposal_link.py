@@ -11,7 +11,7 @@ ResultCallback = Callable[[Applied | None, bool], None]
 
 
 class Link:
-    """Stands between a store and what orders its entries."""
+    """Intercepts the proposals between a store and its consensus layer."""
 
     ready = alone = sole_voter = sole_lease_holder = lease_valid = True
     lease_seconds = 1.0

@@ -101,7 +101,7 @@ def rendered(values: dict[str, Any]) -> dict[str, str]:
 
 
 def objects(values: dict[str, Any]) -> dict[tuple[str, str], Any]:
-    """Everything that an installation makes, by kind and name."""
+    """Every resource that an installation creates, by kind and name."""
     found = {}
     for file, text in rendered(values).items():
         for each in yaml.safe_load_all(text) if file.endswith(".yaml") else ():

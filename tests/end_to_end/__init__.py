@@ -1,1 +1,1 @@
-"""Real node processes met by real clients: rebar3, mix, and replays of their requests."""
+"""Tests of real node processes with real clients: rebar3, mix, and replays of their requests."""

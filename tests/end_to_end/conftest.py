@@ -1,4 +1,4 @@
-"""A node for each test module; a module overrides `settings` to start it with others."""
+"""A node for each test module. A module overrides `settings` to configure it."""
 
 from __future__ import annotations
 

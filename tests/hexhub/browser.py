@@ -18,7 +18,7 @@ AGENT = "Mozilla/5.0 (X11; Linux x86_64) test"
 
 @dataclass
 class Form:
-    """A form of a page: where it goes, and the values that it holds."""
+    """A page's form: its action and its current values."""
 
     action: str
     method: str
@@ -56,7 +56,7 @@ class _Forms(HTMLParser):
 
 @dataclass
 class Page:
-    """An answer, as a person sees it."""
+    """A response, parsed as a page."""
 
     address: str
     answer: Response
@@ -71,7 +71,7 @@ class Page:
 
     @property
     def location(self) -> str:
-        """Where a redirect leads."""
+        """The target of a redirect."""
         return self.answer.headers["Location"]
 
     def forms(self) -> list[Form]:
@@ -80,13 +80,13 @@ class Page:
         return parser.forms
 
     def form(self, action: str) -> Form:
-        """The first form that is posted to this path, else the first that goes there."""
+        """Return the first POST form with this action, or else the first form with it."""
         found = [form for form in self.forms() if form.action == action]
         return next((form for form in found if form.method == "post"), found[0])
 
 
 class Browser:
-    """Someone at a browser. `ip` cannot be chosen: everybody comes from this machine."""
+    """A browser session. Its IP address is always the loopback."""
 
     def __init__(self, hub: TestHub) -> None:
         self.hub = hub
@@ -95,30 +95,30 @@ class Browser:
         self._asks = Person(hub, None, None)
 
     async def get(self, address: str) -> Page:
-        """Open an address, without following where it leads."""
+        """Open a URL without following redirects."""
         return await self._request("GET", address, None)
 
     async def open(self, address: str) -> Page:
-        """Open an address and follow where it leads."""
+        """Open a URL, and follow redirects."""
         return await self._follow(await self.get(address))
 
     async def post(self, address: str, fields: Mapping[str, str]) -> Page:
-        """Send these fields, and nothing else."""
+        """Post exactly these fields."""
         return await self._request("POST", address, urlencode(fields).encode())
 
     async def submit(self, page: Page, action: str, *without: str, **typed: str) -> Page:
-        """Send the form of a page that goes to `action`; `typed` fills it in, `__` is a colon."""
+        """Submit the page's form for `action`. `typed` fills in fields, with `__` for a colon."""
         form = page.form(action)
         fields = {name: value for name, value in form.fields.items() if name not in without}
         fields |= {name.replace("__", ":"): value for name, value in typed.items()}
         return await self.post(action, fields)
 
     async def send(self, address: str, action: str, *without: str, **typed: str) -> Page:
-        """Open a page and send its form."""
+        """Open a page, and submit its form."""
         return await self.submit(await self.open(address), action, *without, **typed)
 
     async def sign_in(self, name: str, password: str) -> Page:
-        """Sign in and see where it leads."""
+        """Sign in, and follow the redirect."""
         return await self.send("/login", "/login", username=name, password=password)
 
     async def _follow(self, page: Page) -> Page:
@@ -139,7 +139,7 @@ class Browser:
         return Page(address, response)
 
     def _keep(self, response: Response) -> None:
-        """Take the cookies of an answer, as a browser does."""
+        """Store a response's cookies, as a browser does."""
         assert isinstance(response.headers, MultiMapping)
         self.set_cookies = list(response.headers.getall("Set-Cookie", []))
         for line in self.set_cookies:

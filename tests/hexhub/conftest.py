@@ -51,8 +51,8 @@ def serving_mode(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 async def hub(tmp_path: Path, serving_mode: str) -> AsyncIterator[TestHub]:
-    """A hub with nothing in it."""
-    async with hubs.running(tmp_path, face=serving_mode) as running:
+    """An empty hub."""
+    async with hubs.running(tmp_path, serving_mode=serving_mode) as running:
         yield running
         assert not running.faults, running.faults[0]
         assert not running.undocumented(), running.undocumented()
@@ -75,7 +75,7 @@ async def module_hub(
     tmp_path_factory: pytest.TempPathFactory, serving_mode: str
 ) -> AsyncIterator[TestHub]:
     """A hub for all tests of a module; those need `pytest.mark.asyncio(loop_scope="module")`."""
-    async with hubs.running(tmp_path_factory.mktemp("hub"), face=serving_mode) as running:
+    async with hubs.running(tmp_path_factory.mktemp("hub"), serving_mode=serving_mode) as running:
         yield running
         assert not running.faults, running.faults[0]
         assert not running.undocumented(), running.undocumented()

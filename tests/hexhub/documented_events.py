@@ -35,7 +35,7 @@ def examples() -> dict[str, tuple[str, dict[str, Any]]]:
 
 
 def undocumented(kind: str, params: dict[str, Any]) -> str | None:
-    """What the page lacks about an event that happened."""
+    """Describe the parts of a recorded event that the page does not document."""
     if kind not in examples():
         return f"docs/reference/events.md has no event {kind}"
     more = params.keys() - examples()[kind][1].keys() - {"target_user"}

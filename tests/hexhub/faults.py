@@ -16,7 +16,7 @@ LOGIN_PAGE = b"<html><body>Please sign in to use this network.</body></html>"
 
 @dataclass
 class Faults:
-    """How the upstream is reached. A fault that names no path concerns all."""
+    """The faults to inject. A fault without a path affects every request."""
 
     target: str
     url: str = ""
@@ -24,17 +24,17 @@ class Faults:
     fault: str | None = None
     """`reset`, `truncate`, `wrong`, `html`, `not_modified`, `hang`, or a status such as `503`."""
     only: str = ""
-    """The part of a path that the fault concerns."""
+    """The fault affects the paths that contain this text."""
     times: int = -1
-    """How often the fault happens; -1 for ever."""
+    """How many requests the fault affects; -1 for all."""
     retry_after: str | None = None
     replayed: dict[str, bytes] = field(default_factory=dict)
-    """Bodies that are answered instead of the upstream's, by path."""
+    """Response bodies that replace the upstream's, by path."""
     requests: Counter[str] = field(default_factory=Counter)
     statuses: list[tuple[str, int]] = field(default_factory=list)
     headers: list[dict[str, str]] = field(default_factory=list)
     gate: asyncio.Event = field(default_factory=asyncio.Event)
-    """Answers wait for it; set unless a test holds them back."""
+    """Responses wait for this event. A test clears it to delay them."""
 
     def hold(self) -> None:
         self.gate.clear()
@@ -46,7 +46,7 @@ class Faults:
 
 @asynccontextmanager
 async def fault_proxy(target: str) -> AsyncIterator[Faults]:
-    """A proxy to `target` that does what its faults say."""
+    """Run a proxy to `target` that injects its faults."""
     faults = Faults(target)
     faults.gate.set()
     async with ClientSession(auto_decompress=False) as session:
@@ -104,7 +104,7 @@ async def _handle(request: BaseRequest, faults: Faults, session: ClientSession) 
 
 
 async def _early(request: BaseRequest, fault: str, faults: Faults) -> StreamResponse | None:
-    """The answers that do not need the upstream's."""
+    """Return the faulty response, if it needs no request to the upstream."""
     if fault == "reset":
         assert request.transport is not None
         request.transport.abort()

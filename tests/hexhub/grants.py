@@ -1,4 +1,4 @@
-"""OAuth as clients use it, and second factors, for tests."""
+"""Runs OAuth flows as clients do, and generates two-factor codes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ DEVICE = "urn:ietf:params:oauth:grant-type:device_code"
 
 
 async def device(hub: TestHub, scope: str = "api repositories", client: str = MIX) -> Any:
-    """What a client gets that asks to be let in."""
+    """Start a device authorization, and return its response."""
     response = await hub.nobody.post(
         "/api/oauth/device_authorization",
         {"client_id": client, "scope": scope, "name": "laptop"},
@@ -31,7 +31,7 @@ async def device(hub: TestHub, scope: str = "api repositories", client: str = MI
 
 
 async def approve(hub: TestHub, name: str, user_code: str, *scopes: str) -> None:
-    """The person agrees, to everything unless scopes are named."""
+    """Approve the request as this user, with all scopes unless some are named."""
     with hub.hub.store.view() as view:
         row = device_codes.find_pending(view, user_code, hub.hub.now())
     session = sessions.new_oauth_session(
@@ -50,7 +50,7 @@ async def approve(hub: TestHub, name: str, user_code: str, *scopes: str) -> None
 
 
 async def poll(hub: TestHub, device_code: object, client: str = MIX) -> Response:
-    """Ask for the tokens of a device code."""
+    """Request the tokens of a device code."""
     return await hub.nobody.post(
         "/api/oauth/token",
         {"grant_type": DEVICE, "client_id": client, "device_code": device_code},
@@ -58,7 +58,7 @@ async def poll(hub: TestHub, device_code: object, client: str = MIX) -> Response
 
 
 async def exchange(hub: TestHub, key: Person, scope: str = "api") -> Any:
-    """The token that a key is exchanged for."""
+    """Exchange an API key for a token."""
     response = await hub.nobody.post(
         "/api/oauth/token",
         {
@@ -73,7 +73,7 @@ async def exchange(hub: TestHub, key: Person, scope: str = "api") -> Any:
 
 
 async def authorize_device(hub: TestHub, name: str, scope: str = "api repositories") -> Any:
-    """The tokens of a client that this user let in."""
+    """Return the tokens of a client that this user has authorized."""
     authorization = await device(hub, scope)
     await approve(hub, name, authorization["user_code"])
     response = await poll(hub, authorization["device_code"])
@@ -82,12 +82,12 @@ async def authorize_device(hub: TestHub, name: str, scope: str = "api repositori
 
 
 def bearer(hub: TestHub, name: str, tokens: Any) -> Person:
-    """A user who acts by an access token."""
+    """Return a user who authenticates with an access token."""
     return Person(hub, name, f"Bearer {tokens['access_token']}")
 
 
 async def refresh(hub: TestHub, token: object, client: str = MIX) -> Response:
-    """Ask for new tokens."""
+    """Refresh the tokens."""
     return await hub.nobody.post(
         "/api/oauth/token",
         {"grant_type": "refresh_token", "client_id": client, "refresh_token": token},
@@ -95,7 +95,7 @@ async def refresh(hub: TestHub, token: object, client: str = MIX) -> Response:
 
 
 async def second_factor(hub: TestHub, name: str) -> str:
-    """Turn two-factor on for a user; the base32 secret."""
+    """Enable two-factor authentication for a user, and return the base32 secret."""
     secret = pyotp.random_base32()
     wrapped = sealed.wrap(hub.hub.keys.sealing_key, otp.PURPOSE, secret.encode(), os.urandom(12))
     now = hub.hub.now()
@@ -108,5 +108,5 @@ async def second_factor(hub: TestHub, name: str) -> str:
 
 
 def code(hub: TestHub, secret: str, steps: int = 0) -> str:
-    """The code of now, or of some steps of 30 s from now."""
+    """Return the current code, or the one that is some 30-second steps away."""
     return pyotp.TOTP(secret).at(int(hub.hub.now().timestamp()) + 30 * steps)

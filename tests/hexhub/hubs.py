@@ -144,7 +144,7 @@ class Person:
     async def publish(
         self, tarball: bytes, *, repository: str | None = None, replace: bool | None = None
     ) -> Response:
-        """Publish by the route that finds the name in the tarball."""
+        """Publish through the route that reads the package's name from the tarball."""
         prefix = f"/repos/{repository}" if repository else ""
         query = "" if replace is None else f"?replace={str(replace).lower()}"
         return await self.post(f"/api{prefix}/publish{query}", data=tarball)
@@ -216,9 +216,9 @@ class TestHub:
         address: str | None = None,
         public: bool = True,
     ) -> Person:
-        """A new user with a key of these permissions (`DOMAIN[:RESOURCE]`).
+        """Create a user and a key with these permissions (`DOMAIN[:RESOURCE]`).
 
-        The address, NAME@example.org unless another is given, is shown to all if `public`.
+        The email address defaults to NAME@example.org, and everyone can see it if `public`.
         """
         hashed = await self.hub.auth.passwords.hash(password) if password else None
         await self.hub.store.transact(
@@ -242,7 +242,7 @@ class TestHub:
         organization: bool = False,
         revoke_at: datetime | None = None,
     ) -> Person:
-        """A user (or organization) acting by a new key with these permissions."""
+        """Return a user or organization that authenticates with a new key with these permissions."""
         secret = self.hub.new_secret()
         wanted = [
             dict(zip(("domain", "resource"), _split(text), strict=True)) for text in permissions
@@ -275,7 +275,7 @@ class TestHub:
         return Person(self, name, f"Basic {encoded}")
 
     async def organization(self, name: str, admin: Person, **roles: str) -> None:
-        """A new organization; further members by `name=role`."""
+        """Create an organization. Add further members as `name=role`."""
         assert admin.name is not None
         await self.hub.store.transact(
             organizations.create, OPERATOR, name, admin.name, self.hub.now()
@@ -301,21 +301,21 @@ def _split(text: str) -> tuple[str, str | None]:
 
 @asynccontextmanager
 async def running(
-    folder: Path, *, face: str = "hot", listen_on: int = 0, **settings: str
+    folder: Path, *, serving_mode: str = "hot", listen_on: int = 0, **settings: str
 ) -> AsyncIterator[TestHub]:
-    """A hub on a free port with these settings (names of docs/reference/configuration.md, in lower case).
+    """Run a hub on a free port. `settings` has the names of the manual's settings, in lowercase.
 
-    `face`: `hot`; `cold`, without the cache; or `readers`, where a process of its own answers
-    what the cache may, and this one accepts no connections. `listen_on` is a fixed port.
+    `serving_mode` is `hot`; `cold`, without the response cache; or `readers`, where only a reader
+    process accepts connections, and serves the cached responses. `listen_on` is a fixed port.
     """
     environ = {
         "DATA_DIR": str(folder / "data"),
         "DEPENDENCY_CHECK": "own",
         "UPSTREAM_ENABLED": "false",
-        "SIGNING_KEY_FILE": str(SIGNING_KEY),  # making one takes longer than the rest of a start
+        "SIGNING_KEY_FILE": str(SIGNING_KEY),  # generating one is slower than the startup
         "HEXHUB_LOG_LEVEL": "warning",
         "SECRET_SCAN": "off",  # it starts a process for each hub
-        "WORKERS": "2" if face == "readers" else "1",
+        "WORKERS": "2" if serving_mode == "readers" else "1",
     } | {name.upper(): value for name, value in settings.items()}
     if environ["UPSTREAM_ENABLED"] == "true":
         environ.setdefault("HEXHUB_UPSTREAM_WAIT", "30000")  # a busy machine is not an outage
@@ -325,11 +325,11 @@ async def running(
     log = quiet_log(faults)
     async with AsyncExitStack() as stack:
         hub = await stack.enter_async_context(app.open_hub(loaded, clock=clock))
-        if face == "readers":  # elsewhere, cached responses must expire by the test clock
+        if serving_mode == "readers":  # elsewhere, cached responses must expire by the test clock
             clock.moved = hub.topics.invalidate_all
         # Production-strength password hashing would dominate the test run's time.
         hub.auth.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
-        server = app.public_site(loaded, hub, metrics, log, use_cache=face != "cold")
+        server = app.public_site(loaded, hub, metrics, log, use_cache=serving_mode != "cold")
         runner = ServerRunner(server)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)

@@ -1,4 +1,4 @@
-"""Two hubs: one that plays the upstream with a key of its own, one that mirrors it."""
+"""Two hubs: an upstream with its own signing key, and its mirror."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from tests.support.packages import tarball
 
 @dataclass(frozen=True)
 class Pair:
-    """A mirror, its upstream, what stands between them, and a publisher at each."""
+    """A mirror, its upstream, the fault proxy between them, and a publisher on each."""
 
     upstream: TestHub
     between: Faults
     hub: TestHub
     author: Person
-    """At the upstream."""
+    """The publisher on the upstream."""
     mara: Person
-    """At the mirror."""
+    """The publisher on the mirror."""
     key_file: Path
 
     async def publish(
         self, name: str, version: str, files: dict[str, bytes] | None = None
     ) -> bytes:
-        """Publish at the upstream; the bytes of the tarball."""
+        """Publish to the upstream, and return the tarball."""
         body = tarball(name, version, files or {"README.md": f"{name} {version}".encode()})
         response = await self.author.publish(body)
         assert response.status in (200, 201), response.body
@@ -45,7 +45,7 @@ class Pair:
         client.adjust(replace(client.settings, wait_s=1))
 
     async def get(self, path: str, **headers: str) -> hubs.Response:
-        """Ask the mirror, as anybody."""
+        """Send an anonymous request to the mirror."""
         return await self.hub.nobody.get(path, **headers)
 
 
@@ -62,7 +62,7 @@ async def mirroring(
         faults.fault_proxy(upstream.url) as between,
         hubs.running(
             folder / "hub",
-            face="hot" if use_cache else "cold",
+            serving_mode="hot" if use_cache else "cold",
             **mirror_settings(between, keys) | settings,
         ) as hub,
     ):
@@ -84,7 +84,7 @@ def mirror_settings(between: Faults, keys: tuple[Path, Path]) -> dict[str, Any]:
 
 
 def make_keys(folder: Path) -> tuple[Path, Path]:
-    """Files of a new private and public key in a folder."""
+    """Write a new private and public key to a folder, and return their paths."""
     key = rsa.generate_private_key(65537, 2048)
     private, public = folder / "private.pem", folder / "public.pem"
     private.write_bytes(signing_key.private_key_pem(key))

@@ -1,4 +1,4 @@
-"""Package tarballs for tests of the hub: plain ones, and ones with any metadata at all."""
+"""Builds package tarballs: ordinary ones, and ones with arbitrary metadata."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ CONTENTS = {"lib/a.ex": b"defmodule A do\nend\n"}
 
 
 def package(name: str, version: str = "1.0.0", text: str = "", **more: Any) -> bytes:
-    """A small package; another `text` makes other bytes."""
+    """Build a small package. A different `text` changes its checksum."""
     return tarball(name, version, CONTENTS | {"text": text.encode()}, **more)
 
 
 def docs(text: str = "docs") -> bytes:
-    """A small docs archive; another `text` makes other bytes."""
+    """Build a small docs archive. A different `text` changes its checksum."""
     return docs_archive({"index.html": f"<h1>{text}</h1>".encode()})
 
 
 def metadata(name: str, **more: object) -> dict[str, object]:
-    """What a good package says of itself; a value of None leaves the key out."""
+    """Return a valid package's metadata. A value of None omits the key."""
     fields = {
         "name": name,
         "version": "1.0.0",
@@ -63,7 +63,7 @@ def crafted(
     contents: bytes | None = None,
     outer: Mapping[str, bytes] | None = None,
 ) -> bytes:
-    """A tarball with this metadata, as values or as the text itself, its checksum right.
+    """Build a tarball with a valid checksum and this metadata, given as values or as text.
 
     `outer` replaces files of the outer archive.
     """

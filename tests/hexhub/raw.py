@@ -32,7 +32,7 @@ class Wire:
         self.send("\r\n".join(lines).encode("utf-8", "surrogateescape") + b"\r\n\r\n")
 
     async def read_response(self, *, to: str = "GET") -> Response:
-        """The next response; one to a HEAD has no body."""
+        """Read the next response. A response to HEAD has no body."""
         async with asyncio.timeout(WAIT_S):
             status, headers = await self._head()
             length = int(headers.get("Content-Length", "0"))
@@ -46,7 +46,7 @@ class Wire:
         return int(lines[0].split()[1]), {name: value for name, _, value in fields}
 
     async def silent(self, seconds: float = 0.15) -> bool:
-        """Whether the hub says nothing for this long."""
+        """Whether the hub sends nothing for this long."""
         try:
             async with asyncio.timeout(seconds):
                 return not await self.reader.read(1)
@@ -54,7 +54,7 @@ class Wire:
             return True
 
     async def closed(self) -> bool:
-        """Whether the hub closes the connection, after whatever it still had to say."""
+        """Whether the hub closes the connection, after any remaining data."""
         try:
             async with asyncio.timeout(WAIT_S):
                 await self.reader.read()

@@ -1,4 +1,4 @@
-"""The registry as a client sees it: fetched, its signature checked, decoded."""
+"""Fetches, verifies and decodes registry resources, as a client does."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def registry_package(
     reader: Person | None = None,
     base: str = "",
 ) -> wire.RegistryPackage:
-    """`packages/NAME`, which must be there."""
+    """Return `packages/NAME`, which must exist."""
     payload = await _payload(hub, f"/packages/{name}", repository, reader, base)
     found = wire.decode_package(payload)
     assert (found.name, found.repository) == (name, repository or "hexpm")

@@ -28,5 +28,5 @@ def mara(module_mara: Person) -> Person:
 
 @pytest.fixture
 def name() -> str:
-    """A name that nothing has."""
+    """A unique name."""
     return f"name_{next(numbers)}"

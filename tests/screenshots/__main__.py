@@ -28,7 +28,7 @@ SETTLE_MS = 1000
 
 @dataclass(frozen=True)
 class Picture:
-    """`NAME-THEME[-narrow].webp`; `signed_in`: mara is."""
+    """A screenshot, `NAME-THEME[-narrow].webp`. With `signed_in`, it shows mara's view."""
 
     name: str
     path: str
@@ -63,7 +63,7 @@ PICTURES = (
 
 
 async def take(browser: Browser, picture: Picture) -> None:
-    """Open the page and write its picture."""
+    """Open the page, and save its screenshot."""
     width, height = picture.size
     context = await browser.new_context(
         base_url=f"https://{filling.HOST}",
@@ -88,7 +88,7 @@ async def take(browser: Browser, picture: Picture) -> None:
 
 
 async def run(clones: Path, only: list[str], serve: bool) -> None:
-    """Fill a hub, then take the pictures or keep it up."""
+    """Fill a hub, and then take the screenshots or leave it running."""
     with tempfile.TemporaryDirectory() as folder:
         async with filling.filled(Path(folder), clones) as (node, port):
             if serve:

@@ -23,7 +23,7 @@ class Example:
     owner: str = "mara"
     documented: bool = True
     downloads: int = 0
-    """On a usual day."""
+    """The downloads on a typical day."""
     licence: str = "Apache-2.0"
     changes: tuple[str, ...] = (
         "Keep the order of keys in logs",
@@ -231,7 +231,7 @@ PUBLISHED = (
 
 @dataclass(frozen=True)
 class Mirrored:
-    """A package of hex.pm whose sources a clone has; `source` is where it comes from."""
+    """A hex.pm package that is built from a Git clone. `source` is its origin."""
 
     name: str
     description: str
@@ -316,4 +316,4 @@ MIRRORED = (
         newest=3,
     ),
 )
-"""Their sources are public and carry their own licences."""
+"""Their sources are public, and have their own licenses."""

@@ -50,7 +50,7 @@ ADVISORY = {
 
 
 async def _history(hub: hubs.TestHub) -> None:
-    """People, and their packages in the order in which they came."""
+    """Create the users, and publish their packages in chronological order."""
     hub.clock.ahead = -timedelta(days=400)
     people = {
         "mara": await hub.user("mara", password=PASSWORD, admin=True),
@@ -99,7 +99,7 @@ def _usage(ago: int) -> DailyUsage:
 
 
 def _downloads(package: Example) -> dict[tuple[str, str, str, str], int]:
-    """More on working days, and slowly more over time; each day's go to the release of then."""
+    """Downloads peak on working days, grow slowly, and count for the newest release of their day."""
     found = {}
     for ago in range(COUNTED_DAYS):
         day = (utc_now() - timedelta(days=ago)).date()
@@ -114,7 +114,7 @@ def _downloads(package: Example) -> dict[tuple[str, str, str, str], int]:
 
 @asynccontextmanager
 async def upstream(folder: Path, clones: Path) -> AsyncIterator[str]:
-    """A hub that plays hex.pm; its address."""
+    """Start a hub that stands in for hex.pm, and return its URL."""
     async with hubs.running(folder) as hub:
         author = await hub.user("author")
         came = sorted(
@@ -140,7 +140,7 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 async def _leading_to(
     port: int, *, context: ssl.SSLContext | None = None, asked: bool = False
 ) -> AsyncIterator[int]:
-    """A port that leads to another one: without TLS behind it, or once a client `asked` as a proxy."""
+    """Forward a port to another: as a TLS terminator, or after a client's CONNECT with `asked`."""
 
     async def take(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if asked:
@@ -211,7 +211,7 @@ def _start(folder: Path, source: str, proxy: int) -> RunningNode:
 
 
 def _use(node: RunningNode, chat: str, folder: Path) -> None:
-    """What people do in a day: fetch, send lock files, set rules, ask for an approval."""
+    """Simulate a day's activity: fetches, lock file uploads, rules and an approval request."""
     mara = node.create_key("mara", "api", "repositories", name="laptop")
     tomas = node.create_key("tomas", "api", name="laptop")
     node.command("key", "create", "ci", "--org", "acme", "--permission", "repository:acme")

@@ -130,7 +130,7 @@ server.serve_forever()
 
 
 class Checkout:
-    """The copy in `root`, and what is on PATH for its commands."""
+    """A copy of the checkout in `root`, and the programs on its PATH."""
 
     def __init__(self, root: Path) -> None:
         self.root = root / "hub"

@@ -16,7 +16,7 @@ from joserfc.jwk import RSAKey
 
 @cache
 def _key(kid):
-    """The key of this id: all issuers of a test process share it, for making one takes long."""
+    """Return the key with this ID. All issuers of a process share it, because generation is slow."""
     return RSAKey.generate_key(2048, {"kid": kid, "use": "sig"})
 
 
@@ -26,10 +26,10 @@ class TestIssuer:
     def __init__(self):
         self.url = ""
         self.asked = []
-        """Paths, in order."""
+        """The requested paths, in order."""
         self.away = False
         self.claims = {}
-        """What the tokens say that jobs ask for."""
+        """The claims of the tokens that jobs request."""
         self.key = self._new_key("first")
 
     def _new_key(self, kid):
@@ -39,7 +39,7 @@ class TestIssuer:
         self.key = self._new_key(kid)
 
     def sign(self, audience, *, key=None, alg="RS256", now=None, **claims):
-        """A token for this audience; claims override what is there, None leaves one out."""
+        """Return a token for this audience. `claims` override the defaults, and None omits one."""
         now = int(now or time.time())
         token_claims = {
             "iss": self.url,
@@ -71,7 +71,7 @@ class TestIssuer:
 
 @asynccontextmanager
 async def issuing():
-    """An issuer that listens."""
+    """Run an issuer."""
     issuer = TestIssuer()
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", issuer._answer)

@@ -21,8 +21,11 @@ cluster.store.VISIBILITY_SECONDS = {PATIENCE_S}
 cluster.store.SHOW_SECONDS = {PATIENCE_S}  # its name in 0.1.0
 runpy.run_module("hexhub", run_name="__main__", alter_sys=True)
 """
-"""A node whose writes wait for a slow member for as long as it takes. With the one second of a real
-one a test that writes here and reads there would test this machine."""
+"""A node whose writes wait for slow members without a limit.
+
+With the default of one second, a test that writes on one node and reads on another would depend on
+this machine's speed.
+"""
 
 
 def nursery_of(name: str) -> int:
@@ -31,7 +34,7 @@ def nursery_of(name: str) -> int:
 
 
 class MemberNode(RunningNode):
-    """A node with a name of its own, which shares the secret with the others."""
+    """A named node that shares the root secret with the others."""
 
     program = ("-c", PATIENT)
     show_seconds = PATIENCE_S
@@ -51,12 +54,12 @@ class MemberNode(RunningNode):
         super().__init__(folder, given, root)
 
     def kill(self) -> None:
-        """End the process as a power cut would."""
+        """Kill the process, as in a power failure."""
         self.process.kill()
         self.process.wait()
 
     def start(self) -> None:
-        """Start it again on its data."""
+        """Restart the node with its data."""
         self._start()
 
     @property
@@ -64,7 +67,7 @@ class MemberNode(RunningNode):
         return self.process.poll() is None
 
     def state(self) -> dict[str, Any]:
-        """`/api/cluster/status`; nothing while the node does not answer."""
+        """Return `/api/cluster/status`, or an empty result while the node does not respond."""
         try:
             value: dict[str, Any] = self.request("GET", "/api/cluster/status").json()
         except (OSError, ValueError, http.client.HTTPException):
@@ -72,14 +75,14 @@ class MemberNode(RunningNode):
         return value
 
     def healthy_among(self, count: int) -> bool:
-        """Whether it would take writes, and knows `count` members that answer."""
+        """Whether the node accepts writes, and reaches `count` members."""
         state = self.state()
         members = [each for each in state.get("members", []) if each["reachable"]]
         return bool(state.get("quorum")) and len(members) == count and self.has_tables()
 
 
 class Members:
-    """Nodes that are to be one cluster."""
+    """The nodes of one cluster."""
 
     def __init__(self, nodes: list[MemberNode]) -> None:
         self.nodes = nodes
@@ -89,7 +92,7 @@ class Members:
 
     @property
     def leader(self) -> MemberNode:
-        """The node that leads now, by the word of one that would take a write."""
+        """Return the current leader, according to a node that accepts writes."""
 
         def found() -> MemberNode | None:
             for node in self.nodes:
@@ -111,7 +114,7 @@ class Members:
         )
 
     def stop(self) -> list[int]:
-        """End all at once; their exit codes."""
+        """Stop all nodes simultaneously, and return their exit codes."""
         with ThreadPoolExecutor() as pool:
             return list(pool.map(_stop, self.nodes))
 
@@ -129,9 +132,9 @@ def start(
     root: Path = ROOT,
     **settings: str,
 ) -> Members:
-    """Start `count` fresh nodes at once; `together`: they find one another and form a cluster.
+    """Start `count` new nodes simultaneously. With `together`, they form a cluster.
 
-    `own` are settings of one node, by its name; `root` is the checkout whose code they run.
+    `own` has each node's own settings, by name. `root` is the checkout whose code they run.
     """
     ports = free_ports(count)
     names = [f"hub{number}" for number in range(1, count + 1)]

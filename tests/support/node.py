@@ -25,7 +25,7 @@ STOP_S = 60.0
 COMMAND_S = 400.0
 PASSWORD = "correct horse battery"
 WORKERS = os.environ.get("TEST_WORKERS", "1")
-"""How many processes a node of these tests has, where a test does not say it itself."""
+"""The number of processes of a node, unless its test sets another."""
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ def run(
     stdin: str | None = None,
     timeout_s: float = COMMAND_S,
 ) -> Output:
-    """Run a command to its end; one that takes longer than `timeout_s` is killed and fails the test."""
+    """Run a command to completion. After `timeout_s`, it is killed, and the test fails."""
     done = subprocess.run(
         command,
         cwd=cwd,
@@ -87,7 +87,7 @@ def request(
     body: bytes | None = None,
     headers: Mapping[str, str] | None = None,
 ) -> Response:
-    """One request to a port of this machine, on a connection of its own."""
+    """Send one request to a local port, on a new connection."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
     fields = {"user-agent": "end-to-end tests", **(headers or {})}
     if key is not None:
@@ -102,15 +102,15 @@ def request(
 
 
 class RunningNode:
-    """`python -m hexhub serve` on a free port, with a data directory of its own.
+    """Runs `python -m hexhub serve` on a free port, with its own data directory.
 
-    In a setting `{port}` stands for that port.
+    In a setting's value, `{port}` is replaced with that port.
     """
 
     program: Sequence[str] = ("-m", "hexhub")
-    """What Python runs, where it must begin anew."""
+    """Python's arguments, if the node needs a new interpreter instead of a fork."""
     copied: Mapping[str, Any] = MappingProxyType({})
-    """How it is copied elsewhere, see nursery.start."""
+    """The arguments for a fork; see `nursery.start`."""
     process: subprocess.Popen[bytes] | nursery.Started
 
     def __init__(self, directory: Path, settings: Mapping[str, str], root: Path = ROOT) -> None:
@@ -173,7 +173,7 @@ class RunningNode:
             raise
 
     def _is_live(self) -> bool:
-        """Whether it answers; one that is to be alone has its tables then."""
+        """Whether the node responds. A single node has then also opened its tables."""
         try:
             if self.request("GET", "/health/live").status != 200:
                 return False
@@ -189,7 +189,7 @@ class RunningNode:
             return False
 
     def stop(self) -> int:
-        """End the process by SIGTERM and return its exit code; one that does not end is killed."""
+        """Stop the process with SIGTERM, and return its exit code. Kill it if it does not exit."""
         self.process.send_signal(signal.SIGTERM)
         try:
             return self.process.wait(STOP_S)
@@ -198,7 +198,7 @@ class RunningNode:
             return self.process.wait()
 
     def kill(self) -> None:
-        """End the process by SIGKILL, as a crash would."""
+        """Stop the process with SIGKILL, as in a crash."""
         self.process.kill()
         self.process.wait()
 
@@ -220,15 +220,16 @@ class RunningNode:
         return run(command, cwd=self.root, environment=self.environment, stdin=stdin)
 
     def command(self, *arguments: str, stdin: str | None = None) -> str:
-        """Run `hexhub ARGUMENTS`, which must succeed; its standard output without line end."""
+        """Run `hexhub ARGUMENTS`, which must succeed, and return its stripped output."""
         output = self.try_command(*arguments, stdin=stdin)
         assert output.code == 0, f"hexhub {' '.join(arguments)}: {output}"
         return output.stdout.strip()
 
-    # what most tests begin with, asked as the commands ask it: each command starts a process
+    # Common setup steps use the control socket directly, because each command would start a
+    # process.
 
     def operator(self, method: str, path: str, /, **body: object) -> Any:
-        """What the node answers its operator; it must be a good answer, once it can give one."""
+        """Send a request to the control socket, once the node is ready, and require success."""
         folder = self.root / self.environment["DATA_DIR"]
         status, value = 0, None
 
@@ -254,7 +255,7 @@ class RunningNode:
         self.operator("POST", "/users", name=name, email=email, admin=False, password=PASSWORD)
 
     def create_key(self, user: str, *permissions: str, name: str = "test") -> str:
-        """A new key's secret; `permissions` as `domain` or `domain:resource`."""
+        """Create a key, and return its secret. `permissions` are `domain` or `domain:resource`."""
         wanted = []
         for each in permissions:
             domain, _, resource = each.partition(":")
@@ -283,11 +284,11 @@ class RunningNode:
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Response:
-        """One request on a connection of its own."""
+        """Send one request on a new connection."""
         return request(self.port, method, path, key=key, body=body, headers=headers)
 
     def publish(self, tarball: bytes, key: str, organization: str | None = None) -> Response:
-        """`POST /publish` without leave to replace."""
+        """Send `POST /publish` without permission to replace a release."""
         where = f"/repos/{organization}" if organization else ""
         return self.request(
             "POST",

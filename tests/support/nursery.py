@@ -34,14 +34,14 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[2]
 CODE = struct.Struct("!i")
 ABOUT_PYTHON = ("LD_", "PYTHON", "MALLOC_")
-"""Variables that count before a program begins."""
+"""Variables that take effect at the interpreter's start, so a fork cannot change them."""
 
 read_only_roots = {ROOT}
 """The checkouts whose code does not change after a nursery has imported it."""
 
 
 def _namespaces() -> list[str]:
-    """Those of this thread: some tests have a network or mounts of their own."""
+    """This thread's namespaces. Some tests have their own network or mounts."""
     return [os.readlink(f"/proc/thread-self/ns/{kind}") for kind in ("net", "mnt")]
 
 
@@ -50,20 +50,20 @@ _one_at_a_time = threading.Lock()
 
 
 def _readable(file: int, seconds: float | None) -> bool:
-    """As `select`, which takes no number above 1023."""
+    """Like `select`, which rejects file descriptors above 1023."""
     poll = select.poll()
     poll.register(file, select.POLLIN)
     return bool(poll.poll(None if seconds is None else seconds * 1000))
 
 
 class Started:
-    """A process of `hexhub`, with what the tests use of `subprocess.Popen`."""
+    """A `hexhub` process, with the parts of `subprocess.Popen` that the tests use."""
 
     def __init__(self, pid: int, ended: int) -> None:
         self.pid = pid
         self.returncode: int | None = None
         self._ended = ended
-        """Where its exit code will come from."""
+        """The connection that delivers its exit code."""
         self._lock = threading.Lock()
         """Several threads may poll, and only one may read and close the descriptor."""
 
@@ -98,7 +98,7 @@ class Started:
 
 
 def may_copy(root: Path, environment: Mapping[str, str]) -> bool:
-    """Whether a copy is the same as a process that begins anew."""
+    """Whether a fork would behave like a new process."""
     return (
         root in read_only_roots
         and hasattr(os, "pidfd_open")
@@ -142,7 +142,7 @@ def finished(
     timeout_s: float,
     root: Path = ROOT,
 ) -> tuple[int, str, str]:
-    """Run a command to its end: its exit code and both streams."""
+    """Run a command to completion, and return its exit code and both output streams."""
     with TemporaryFile() as given, TemporaryFile() as out, TemporaryFile() as errors:
         given.write(stdin.encode())
         given.seek(0)
@@ -197,7 +197,7 @@ def _exactly(way: socket.socket, size: int) -> bytes:
 
 
 def _next_job(way: socket.socket) -> Any:
-    """Copy this process for each job; returns the job in the copy, and None at the end."""
+    """Fork for each job. Returns the job in the child, and None in the parent when the tests end."""
     running: dict[int, tuple[int, int]] = {}
     while True:
         for ready in select.select([way, *running], [], [])[0]:
@@ -208,7 +208,7 @@ def _next_job(way: socket.socket) -> Any:
                 os.close(ready)
                 continue
             head, passed, _, _ = socket.recv_fds(way, CODE.size, 4)
-            if not head:  # the tests are over
+            if not head:  # the test process has exited
                 for left, _ in running.values():
                     os.kill(left, signal.SIGKILL)
                 return None
@@ -277,7 +277,7 @@ def _main() -> None:
         except Exception:
             traceback.print_exc()
             code = 1
-        # What Python does at an end, but for taking every module apart, which would take longest.
+        # Exit as Python does, but skip the teardown of modules, which is the slowest part.
         threading._shutdown()  # type: ignore[attr-defined]
         atexit._run_exitfuncs()
         sys.stdout.flush()

@@ -19,7 +19,7 @@ CLONE_NEWNET = 0x40000000
 
 @contextmanager
 def own_network() -> Iterator[None]:
-    """This thread, and all processes and threads that it starts, are in a new network."""
+    """Move this thread, and the processes and threads that it starts, into a new network namespace."""
     if os.getuid() != 0:
         skip_or_fail("a network namespace requires root")
     libc = ctypes.CDLL(None, use_errno=True)
@@ -44,6 +44,6 @@ def network_of(pid: int) -> Iterator[None]:
 
 
 def with_hosts(hosts: Path, script: str) -> list[str]:
-    """The command that runs lines of bash where `hosts` is /etc/hosts."""
+    """Return a command that runs a bash script with `hosts` as /etc/hosts."""
     bound = f"mount --bind '{hosts}' /etc/hosts && exec bash -euo pipefail -c \"$1\""
     return ["unshare", "--mount", "bash", "-c", bound, "bash", script]

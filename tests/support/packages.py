@@ -9,12 +9,12 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-MTIME = 946_684_800  # what every client writes: 2000-01-01
+MTIME = 946_684_800  # the timestamp that every client writes: 2000-01-01
 
 
 @dataclass(frozen=True)
 class Requirement:
-    """What a package asks of another; `app` when it differs from the package's name."""
+    """A dependency of a package. Set `app` if it differs from the package's name."""
 
     requirement: str
     app: str | None = None
@@ -36,11 +36,11 @@ def tarball(
     links: Mapping[str, str] | None = None,
     pages: Mapping[str, str] | None = None,
 ) -> bytes:
-    """The bytes of a package tarball, metadata spelt as rebar3's plugin does.
+    """Build a package tarball, with metadata in the format of rebar3's plugin.
 
-    What has a `mix.exs` is built by mix, all else by rebar3, where `build_tools` says nothing.
-    `modes` are permissions other than 644 by path, `links` symbolic links by theirs; `pages` are
-    the addresses that the package's page links to.
+    Without `build_tools`, a package with a `mix.exs` uses mix, and any other rebar3. `modes` has
+    the permissions other than 644, and `links` the symbolic links, both by path. `pages` has the
+    URLs that the package's page links to.
     """
     if build_tools is None:
         build_tools = ("mix",) if "mix.exs" in files else ("rebar3",)

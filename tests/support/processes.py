@@ -6,7 +6,7 @@ import subprocess
 
 
 class Started(subprocess.Popen[str]):
-    """Killed when its `with` block fails, which would wait for its end for ever otherwise."""
+    """A process that is killed if its `with` block fails, which would otherwise wait forever."""
 
     def __exit__(self, kind, error, traceback):
         if kind is not None:

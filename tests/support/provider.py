@@ -21,24 +21,24 @@ class TestProvider(TestIssuer):
         super().__init__()
         self.person = {"sub": "1", "preferred_username": "mara", "email": "mara@acme.example"}
         self.in_userinfo = ()
-        """Claims that only the userinfo endpoint tells."""
+        """Claims that only the userinfo endpoint returns."""
         self.secret = SECRET
         self.error = None
-        """What the authorization endpoint answers instead of a code."""
+        """The error that the authorization endpoint returns instead of a code."""
         self.asked_for = {}
-        """The parameters of the last visit."""
+        """The parameters of the last authorization request."""
         self.override = {}
-        """Claims of the next id_token, in place of what would be right."""
+        """Claims that override the correct ones in the next id_token."""
         self.token = None
-        """The next id_token, in place of one that is signed here."""
+        """The next id_token, instead of one that this provider signs."""
         self.asks_again = True
         self.renews_id_token = True
         """Whether an id_token comes with each refresh token, as from most providers."""
         self.now = None
         self.tokens = []
-        """Refresh tokens that are good; without them nobody is known any more."""
+        """The valid refresh tokens. Clearing them deprovisions every user."""
         self.odd = []
-        """Refresh tokens that are refused for a reason of their own."""
+        """Refresh tokens that are refused with a specific error."""
         self.has_userinfo = True
         self.responses = {}
         """Status and JSON body for the refresh requests of a subject."""
@@ -50,7 +50,7 @@ class TestProvider(TestIssuer):
         self._codes = {}
 
     def visit(self, address):
-        """Sign in at the address to which a browser was sent; where it is sent then."""
+        """Sign in at an authorization URL, and return the redirect's target."""
         requested = {name: values[0] for name, values in parse_qs(urlsplit(address).query).items()}
         self.asked_for = requested
         sent = {"state": requested["state"]}
@@ -109,7 +109,7 @@ class TestProvider(TestIssuer):
         return self.sign(CLIENT, now=self.now().timestamp(), **(token_claims | also))
 
     def _refresh_token(self, person):
-        """A new one; each is good once."""
+        """Issue a refresh token, which is valid once."""
         self.tokens.append(secrets.token_hex(self.token_length // 2))
         self.owners[self.tokens[-1]] = dict(person)
         return self.tokens[-1]
@@ -138,7 +138,7 @@ class TestProvider(TestIssuer):
 
 @asynccontextmanager
 async def providing():
-    """A provider that listens."""
+    """Run a provider."""
     provider = TestProvider()
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", provider._answer)
@@ -148,7 +148,7 @@ async def providing():
 
 
 def settings(provider):
-    """What a hub is told of it."""
+    """The hub's settings for this provider."""
     return {
         "hexhub_oidc_issuer": provider.url,
         "hexhub_oidc_client_id": CLIENT,

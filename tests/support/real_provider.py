@@ -1,4 +1,4 @@
-"""The npm package `oidc-provider` on loopback, which follows the standard to the letter."""
+"""Runs the npm package `oidc-provider`, which follows the standard strictly, on the loopback."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def installed(tmp_path_factory):
 
 
 class RealProvider:
-    """Whoever signs in there is who they say, with any password. `folder` holds what it knows of them."""
+    """A provider that accepts any username and password, and stores its users in `folder`."""
 
     def __init__(self, package, folder):
         self.port = free_port()
@@ -48,7 +48,7 @@ class RealProvider:
         self._process = None
 
     def settings(self):
-        """What a hub is told of it."""
+        """The hub's settings for this provider."""
         return {
             "HEXHUB_OIDC_ISSUER": self.url,
             "HEXHUB_OIDC_CLIENT_ID": CLIENT,
@@ -57,7 +57,7 @@ class RealProvider:
         }
 
     def serve(self, *callbacks):
-        """Answer hubs at these addresses; for a `with` block."""
+        """Serve the hubs at these URLs, for the duration of a `with` block."""
         command = ["node", str(self._script), str(self.port), *callbacks]
         self._process = Started(command, cwd=self._folder, stdout=subprocess.PIPE, text=True)
         return self
@@ -71,11 +71,11 @@ class RealProvider:
         self._process.communicate()
 
     def put_into(self, name, *groups):
-        """Somebody is in these groups from now on."""
+        """Set a user's groups."""
         (self._folder / f"groups-{name}").write_text(json.dumps(groups))
 
     def leaves(self, name):
-        """Somebody has left the company."""
+        """Deprovision a user."""
         (self._folder / f"left-{name}").touch()
 
 

@@ -32,7 +32,7 @@ class Message:
 
 @dataclass
 class Receiver:
-    """`answers` are used one after another, then it is 200 with what it `says`; `hangs`: it never answers."""
+    """Returns `answers` in order, and then 200 with the body `says`. With `hangs`, it never responds."""
 
     url: str
     messages: list[Message] = field(default_factory=list)
@@ -41,7 +41,7 @@ class Receiver:
     says: str = ""
 
     async def until(self, count: int) -> list[Message]:
-        """The messages, once there are so many."""
+        """Wait for this many messages, and return them."""
         await eventually(lambda: len(self.messages) >= count, f"{count} webhook requests")
         return self.messages
 

@@ -1,4 +1,4 @@
-"""The program of tomorrow: this checkout with each format number one higher."""
+"""Simulates the next release: this checkout, with each format number increased by one."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NUMBERS = {
     "hexhub/cli/mirroring/bundle.py": r"^FORMAT = (\d+)$",
     "hexhub/formats/crypto/sealed.py": r"^SINCE = \{(.*)\}$",
 }
-"""Where each number is, for whoever raises one."""
+"""The location of each format number."""
 
 
 def raise_numbers(folder: Path) -> Path:

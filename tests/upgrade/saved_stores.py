@@ -13,13 +13,13 @@ FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in ARCHIVES.glo
 
 
 def unpack(archive: Path, folder: Path) -> None:
-    """By the program: early releases of Python 3.11 know no filter, later ones want one."""
+    """Use the tar program: early releases of Python 3.11 lack filters, and later ones require one."""
     folder.mkdir()
     subprocess.run(["tar", "-xf", archive, "-C", folder], check=True)
 
 
 def check(node: RunningNode) -> None:
-    """Everything that `fill` wrote is there, and more can be written."""
+    """Assert that everything that `fill` wrote is present, and that new writes succeed."""
     for version in ("1.0.0", "1.1.0"):
         path = f"/tarballs/decimal-{version}.tar"
         assert node.request("GET", path).body == package("decimal", version)
@@ -34,5 +34,5 @@ def check(node: RunningNode) -> None:
 
 
 def read_files(folder: Path) -> list[Path]:
-    """All but LMDB's table of readers and the lock, which hold no data."""
+    """Read every file except LMDB's reader table and the lock, which hold no data."""
     return [path for path in folder.rglob("*") if path.is_file() and "lock" not in path.name]

@@ -20,7 +20,7 @@ ARCHIVES = Path(__file__).with_name("archives")
 SECRET = "0123456789abcdef" * 4
 PASSPHRASE = "correct horse battery"
 ACKNOWLEDGED = "acknowledged.json"
-"""In the store of a node that was killed: the names of packages whose publish was answered."""
+"""The file in a killed node's archive that lists the packages whose publish was acknowledged."""
 WRITERS, WRITES = 4, 24
 MOVED_VERSIONS = ("1.0.0", "1.1.0", "1.2.0")
 START_MOVE = """
@@ -43,7 +43,7 @@ asyncio.run(main())
 
 
 def fill(node: RunningNode) -> None:
-    """Something in most tables."""
+    """Add rows to most tables."""
     node.create_user("mara")
     node.create_user("nils")
     node.create_organization("acme", "mara")
@@ -88,7 +88,7 @@ def stop_during_move(node: RunningNode) -> None:
 
 
 def kill_under_writes(node: RunningNode) -> list[str]:
-    """Kill a node in the middle of publishing; what it had acknowledged."""
+    """Kill a node while it publishes, and return the acknowledged packages."""
     key = node.create_key("mara", "api", name="writers")
     acknowledged: list[str] = []
     enough = threading.Event()

@@ -1,1 +1,1 @@
-"""Members as processes that are killed, stopped and cut off from one another under load."""
+"""Member processes that are killed, stopped and partitioned under load."""

@@ -44,10 +44,10 @@ class Fleet:
     count: int = 3
     hosts: dict[str, str] = field(default_factory=dict)
     fronts: dict[str, str] = field(default_factory=dict)
-    """Where others reach a member that is not reached at its host."""
+    """The advertised address of each member that is not reached at its own host."""
     prefix: dict[str, list[str]] = field(default_factory=dict)
     program: dict[str, list[str]] = field(default_factory=dict)
-    """What runs instead of a plain member."""
+    """The module that runs instead of a plain member."""
     snapshot_entries: int = 2000
     disk_reserve: int = 0
     replicas: int = 0
@@ -92,7 +92,7 @@ class Fleet:
         )
 
     def add(self) -> str:
-        """Start one more, which joins the others by itself."""
+        """Start another member, which joins the others automatically."""
         name = f"n{len(self.ports)}"
         self.names.append(name)
         self.ports[name] = free_port()
@@ -100,12 +100,12 @@ class Fleet:
         return name
 
     def wipe(self, name: str) -> None:
-        """Kill it, and have it come back without its disk."""
+        """Kill a member, and restart it with an empty disk."""
         self.kill(name)
         shutil.rmtree(self.root / name)
 
     async def ended(self, name: str, seconds: float = PATIENCE_SECONDS) -> int:
-        """The exit code of a member that ends by itself."""
+        """Wait for a member to exit, and return its exit code."""
         process = self.running[name]
         end = time.monotonic() + seconds
         while (code := process.poll()) is None:
@@ -128,7 +128,7 @@ class Fleet:
             log.close()
 
     async def send_request(self, name: str, *question: Any, seconds: float = ANSWER_SECONDS) -> Any:
-        """One question to one member. Silent, Refused."""
+        """Send one request to one member. Raises Silent, Refused."""
         try:
             async with asyncio.timeout(seconds):
                 reader, writer = await asyncio.open_unix_connection(
@@ -165,7 +165,7 @@ class Fleet:
     async def knows(
         self, name: str, holds: Callable[[dict[str, Any]], bool], seconds: float = PATIENCE_SECONDS
     ) -> None:
-        """Until what a member says of itself is so."""
+        """Wait until a member's status satisfies the condition."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             with suppress(NoResponse, Refused):
@@ -175,7 +175,7 @@ class Fleet:
         raise AssertionError(f"{name} is not so after {seconds} s: {self.logs()}")
 
     async def formed(self) -> None:
-        """Until all are members of one cluster, and reach one another."""
+        """Wait until all members form one cluster, and reach each other."""
         for name in self.names:
             if name not in self.running:
                 self.start(name)
@@ -195,7 +195,7 @@ class Fleet:
         raise AssertionError(f"no cluster after {PATIENCE_SECONDS} s: {self.logs()}")
 
     async def wait_until_converged(self, seconds: float = PATIENCE_SECONDS) -> int:
-        """Start whoever is down; once all have applied the same, the index of it."""
+        """Start the stopped members. Returns the log index once all have applied the same entries."""
         for name in self.names:
             if name not in self.running:
                 self.start(name)
@@ -234,7 +234,7 @@ class Operation:
 
 
 class Clients:
-    """Clients that count and read, each at one member after the other, and keep a history."""
+    """Clients that increment and read a counter on each member in turn, and record a history."""
 
     def __init__(self, fleet: Fleet, count: int, seed: int) -> None:
         self.fleet = fleet
@@ -245,7 +245,7 @@ class Clients:
         self.acknowledged_at = time.monotonic()
 
     async def wait_for_writes(self, seconds: float = PATIENCE_SECONDS) -> None:
-        """Until writes are acknowledged that began after this call."""
+        """Wait until writes that began after this call are acknowledged."""
         now, end = time.monotonic(), time.monotonic() + seconds
         while not any(one.began > now for one in self.acknowledged):
             assert time.monotonic() < end, f"no write in {seconds} s: {self.fleet.logs()}"
@@ -287,7 +287,7 @@ class Clients:
             request.ended = time.monotonic()
 
     async def check(self) -> None:
-        """Nothing lost, doubled or made up on any member, and every answer in its order in time."""
+        """Assert that no member lost, duplicated or invented a write, and that responses are ordered."""
         await self.fleet.wait_until_converged()
         for name in self.fleet.names:
             total, listed = await self.fleet.send_request(name, "audit", "c", "notes")
@@ -304,7 +304,7 @@ class Clients:
 
 
 def in_order(history: list[Operation]) -> None:
-    """The counter is linearizable: what had been answered before is in every later answer."""
+    """The counter is linearizable: a response includes every write that was acknowledged before."""
     answered = [one for one in history if one.value is not None]
     newest, ends = 0, sorted(answered, key=lambda one: one.ended)
     at = 0

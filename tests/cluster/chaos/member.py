@@ -36,7 +36,7 @@ class Settings(msgspec.Struct, kw_only=True):
     bind: tuple[str, int]
     advertise: str = ""
     dials_from: str = ""
-    """The address connections to others come from; any when empty."""
+    """The source address of connections to other members; any address if empty."""
     peers: list[tuple[str, str, int]]
     expect: int = 3
     snapshot_entries: int = 100_000
@@ -45,7 +45,7 @@ class Settings(msgspec.Struct, kw_only=True):
 
 
 class Bound(asyncio.SelectorEventLoop):
-    """A loop whose connections come from one address."""
+    """An event loop whose connections use one source address."""
 
     def __init__(self, host: str) -> None:
         super().__init__()
@@ -57,7 +57,7 @@ class Bound(asyncio.SelectorEventLoop):
 
 
 def add(tx: Transaction, counter: str, shelf: str, title: str) -> int:
-    """Count, and note who counted: both or neither, and once."""
+    """Increment the counter and record the writer, atomically and exactly once."""
     before = tx.get(Counter, counter) or Counter(name=counter)
     after = before.value + 1
     tx.put(Counter(name=counter, value=after))
@@ -70,7 +70,7 @@ def fill(tx: Transaction, shelf: str, title: str, text: str) -> None:
 
 
 async def handle_request(node: Node, question: list[Any]) -> Any:
-    """What one question comes to."""
+    """Handle one request, and return its result."""
     match question:
         case ["add", counter, shelf, title]:
             return await node.store.transact(add, counter, shelf, title)
@@ -88,7 +88,7 @@ async def handle_request(node: Node, question: list[Any]) -> Any:
         case ["local", counter]:
             return value(node, counter)
         case ["audit", counter, shelf]:
-            with node.store.view() as view:  # one moment: a write given up may still be on its way
+            with node.store.view() as view:  # one snapshot: an abandoned write may still commit
                 found = view.get(Counter, counter)
                 notes = [(note.title, note.text) for note in view.scan(Note, shelf)]
             return found.value if found else 0, notes
@@ -120,7 +120,7 @@ async def handle_request(node: Node, question: list[Any]) -> Any:
 
 
 async def load(node: Node, writers: int, seconds: float, size: int) -> list[float]:
-    """Write from many at once for so long; how long each write took."""
+    """Write concurrently for a duration, and return each write's latency."""
     took: list[float] = []
     text = os.urandom(size // 2).hex()
     end = time.monotonic() + seconds
@@ -137,7 +137,7 @@ async def load(node: Node, writers: int, seconds: float, size: int) -> list[floa
 
 
 async def reads(node: Node, seconds: float) -> dict[str, float]:
-    """Reads a second, as they are and behind a barrier each."""
+    """Measure reads per second, with and without a barrier before each."""
     found = {}
     for kind in ("plain", "barrier"):
         count, end = 0, time.monotonic() + seconds
@@ -153,7 +153,7 @@ async def reads(node: Node, seconds: float) -> dict[str, float]:
 
 
 def memory() -> dict[str, int]:
-    """What this process holds, in bytes: of its own, and at most so far."""
+    """Return this process's private and peak memory, in bytes."""
     fields = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     return {name: int(fields[name].split()[0]) << 10 for name in ("RssAnon", "VmHWM")}
 

@@ -20,20 +20,20 @@ RELAY_BYTES: Final = 1 << 16
 
 
 class Net(Protocol):
-    """What lies between the members of a fleet."""
+    """The network between the members of a fleet."""
 
     def __init__(self, fleet: Fleet) -> None: ...
 
     async def make(self) -> None:
-        """Build it, and tell the fleet its addresses."""
+        """Build the network, and give the fleet its addresses."""
 
     def cut(self, name: str) -> None:
-        """Nothing reaches this member, and nothing of it reaches others."""
+        """Drop all traffic to and from this member."""
 
     def mend(self, name: str) -> None: ...
 
     def block_inbound(self, name: str) -> None:
-        """Nothing reaches it; what it says arrives."""
+        """Drop the traffic to this member, but deliver the traffic from it."""
 
     def unblock_inbound(self, name: str) -> None: ...
 
@@ -46,7 +46,7 @@ def ip(*words: str) -> None:
 
 @functools.cache
 def may_make_namespaces() -> bool:
-    """Whether this process is allowed to, tried once."""
+    """Whether this process has the required privileges. The result is cached."""
     if os.geteuid() != 0 or not shutil.which("ip"):
         return False
     name = f"hx{os.getpid()}t"
@@ -71,7 +71,7 @@ class Namespaces:
     _made = itertools.count()
 
     def __init__(self, fleet: Fleet) -> None:
-        # The kernel takes a namespace apart after `ip netns del` has answered: no name comes twice.
+        # The kernel removes a namespace after `ip netns del` returns, so no name is reused.
         self.id = f"hx{os.getpid() % 10000}{chr(ord('a') + next(self._made) % 26)}"
         self.fleet = fleet
         self.bridge = f"{self.id}-br"
@@ -123,9 +123,9 @@ class Namespaces:
 
 
 class Proxies:
-    """Addresses of the loopback: each member has one, and another before it that relays.
+    """Gives each member a loopback address, and a proxy on another one.
 
-    Members dial from their own address, so the proxy knows both ends of a connection.
+    Members connect from their own address, so the proxy knows both ends of a connection.
     """
 
     def __init__(self, fleet: Fleet) -> None:
@@ -182,7 +182,7 @@ class Proxies:
     async def _relay(
         self, to: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """One connection to a member, as long as both ends want it."""
+        """Relay one connection to a member until either end closes it."""
         dialer = self._names[writer.get_extra_info("peername")[0]]
         out, back = self._flows[dialer, to], self._flows[to, dialer]
         ends = [writer]
@@ -194,7 +194,7 @@ class Proxies:
             )
             ends.append(member)
             await asyncio.gather(_pump(reader, member, out), _pump(answers, writer, back))
-        except OSError:  # one end is gone, and the other will hear of it
+        except OSError:  # one end disconnected, and the other is closed next
             await out.wait()
             await back.wait()
         finally:
@@ -205,7 +205,7 @@ class Proxies:
 async def _pump(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, flow: asyncio.Event
 ) -> None:
-    """What one end says, to the other, while the way there is open."""
+    """Forward one end's data to the other while the link is open."""
     while True:
         output = await reader.read(RELAY_BYTES)
         await flow.wait()

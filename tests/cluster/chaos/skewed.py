@@ -1,7 +1,7 @@
 """A member whose clocks are wrong: `python -m tests.cluster.chaos.skewed RATE JSON`.
 
-Its monotonic clock runs at RATE, and its time of day jumps by up to a day every two seconds. Both
-are in place before anything else is imported that could keep hold of the right ones.
+Its monotonic clock runs at RATE, and its wall clock jumps by up to a day every two seconds. Both
+are patched before another import can store a reference to the real ones.
 """
 
 import asyncio

@@ -17,7 +17,7 @@ from dns.asyncresolver import Resolver
 
 
 class Nameserver(asyncio.DatagramProtocol):
-    """`zone` maps (name, kind) to records as text; other names do not exist. `mute`: no answer."""
+    """`zone` maps (name, kind) to records as text; other names do not exist. `mute` drops queries."""
 
     def __init__(self) -> None:
         self.zone: dict[tuple[str, str], list[str]] = {}
@@ -49,7 +49,7 @@ class Nameserver(asyncio.DatagramProtocol):
 
 @asynccontextmanager
 async def nameserver() -> AsyncIterator[tuple[Nameserver, Resolver]]:
-    """A running server, and a resolver that asks nobody else."""
+    """A running server, and a resolver that queries only that server."""
     loop = asyncio.get_running_loop()
     transport, server = await loop.create_datagram_endpoint(Nameserver, local_addr=("127.0.0.1", 0))
     resolver = Resolver(configure=False)

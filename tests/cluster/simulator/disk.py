@@ -65,7 +65,7 @@ class MemoryLog:
 
 
 class _Rows:
-    """Tables as the machine sees them."""
+    """The tables as the state machine sees them."""
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables

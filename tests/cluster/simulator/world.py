@@ -65,7 +65,7 @@ class InjectedCrash(Exception):
 
 
 class Unguarded(MessageFilter):
-    """PySyncObj as it is."""
+    """The unmodified PySyncObj."""
 
     def outgoing(self, member: str, message: Message) -> bool:
         if message["type"] == "next_node_idx":

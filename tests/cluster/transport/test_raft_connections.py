@@ -57,99 +57,106 @@ class ConnectionPair:
 
 
 @pytest.fixture
-def ends() -> Iterator[ConnectionPair]:
+def connections() -> Iterator[ConnectionPair]:
     instance = ConnectionPair()
     yield instance
     instance.wires.close()
     instance.other.close()
 
 
-def test_fragmented_frames_are_reassembled(ends: ConnectionPair) -> None:
-    sent = ends.theirs.seal(b"first") + ends.theirs.seal(b"") + ends.theirs.seal(b"x" * 1000)
+def test_fragmented_frames_are_reassembled(connections: ConnectionPair) -> None:
+    sent = (
+        connections.theirs.seal(b"first")
+        + connections.theirs.seal(b"")
+        + connections.theirs.seal(b"x" * 1000)
+    )
     for at in range(0, len(sent), 7):
-        ends.other.sendall(sent[at : at + 7])
-        ends.poll()
-    assert ends.heard == [b"first", b"", b"x" * 1000]
+        connections.other.sendall(sent[at : at + 7])
+        connections.poll()
+    assert connections.heard == [b"first", b"", b"x" * 1000]
 
 
-def test_frames_for_a_slow_reader_are_buffered_and_delivered(ends: ConnectionPair) -> None:
+def test_frames_for_a_slow_reader_are_buffered_and_delivered(connections: ConnectionPair) -> None:
     frames = [bytes([at]) * 500_000 for at in range(8)]
     for frame in frames:
-        assert ends.wires.send("1/b", frame)
+        assert connections.wires.send("1/b", frame)
     # Nothing has read the other end yet, so a blocking send would not have returned.
-    assert ends.wires.backlog("1/b") > 1_000_000
-    assert ends.events == ["connected 1/b"]
+    assert connections.wires.backlog("1/b") > 1_000_000
+    assert connections.events == ["connected 1/b"]
     for frame in frames:
-        ends.other.setblocking(False)
+        connections.other.setblocking(False)
         sealed = b""
         while len(sealed) < len(frame) + 20:
-            ends.poll()
+            connections.poll()
             try:
-                sealed += ends.other.recv(len(frame) + 20 - len(sealed))
+                sealed += connections.other.recv(len(frame) + 20 - len(sealed))
             except BlockingIOError:
                 continue
-        assert ends.theirs.open(sealed[4:]) == frame
-    assert ends.wires.backlog("1/b") == 0
+        assert connections.theirs.open(sealed[4:]) == frame
+    assert connections.wires.backlog("1/b") == 0
 
 
 @pytest.mark.parametrize(
     "sent", [b"\xff" * 8, (FRAME_BYTES_MAX + 17).to_bytes(4, "big"), b"\0\0\0\x20" + b"x" * 32]
 )
-def test_a_malformed_frame_closes_the_connection(ends: ConnectionPair, sent: bytes) -> None:
-    ends.other.sendall(sent)
-    ends.poll(2)
-    assert ends.events == ["connected 1/b", "ended 1/b"]
-    assert not ends.wires.send("1/b", b"x")
-    assert not ends.heard
+def test_a_malformed_frame_closes_the_connection(connections: ConnectionPair, sent: bytes) -> None:
+    connections.other.sendall(sent)
+    connections.poll(2)
+    assert connections.events == ["connected 1/b", "ended 1/b"]
+    assert not connections.wires.send("1/b", b"x")
+    assert not connections.heard
 
 
-def test_a_new_connection_replaces_the_previous_one(ends: ConnectionPair) -> None:
+def test_a_new_connection_replaces_the_previous_one(connections: ConnectionPair) -> None:
     """C11: the older one must deliver nothing any more."""
     other = ConnectionPair()
     mine, theirs = socket.socketpair()
     mine.setblocking(False)
-    ends.other.sendall(ends.theirs.seal(b"late"))
-    ends.wires.adopt(Link(mine, other.theirs, PEER))
-    ends.poll(2)
-    assert ends.events == ["connected 1/b", "ended 1/b", "connected 1/b"]
-    assert not ends.heard
+    connections.other.sendall(connections.theirs.seal(b"late"))
+    connections.wires.adopt(Link(mine, other.theirs, PEER))
+    connections.poll(2)
+    assert connections.events == ["connected 1/b", "ended 1/b", "connected 1/b"]
+    assert not connections.heard
     other.wires.close()
     other.other.close()
     theirs.close()
 
 
 def test_the_idle_timeout_ignores_a_local_pause(
-    ends: ConnectionPair, monkeypatch: pytest.MonkeyPatch
+    connections: ConnectionPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.monotonic()
     monkeypatch.setattr("cluster.transport.raft_connections.time.monotonic", lambda: now)
-    ends.wires.end_silent()
+    connections.wires.end_silent()
     now += 10
-    ends.wires.end_silent()
-    assert ends.wires.has("1/b")
+    connections.wires.end_silent()
+    assert connections.wires.has("1/b")
     for _ in range(12):
         now += 0.2
-        ends.wires.end_silent()
-    assert not ends.wires.has("1/b")
+        connections.wires.end_silent()
+    assert not connections.wires.has("1/b")
 
 
-def test_a_disconnect_by_the_peer_is_reported(ends: ConnectionPair) -> None:
-    ends.other.close()
-    ends.poll(2)
-    assert ends.events[-1] == "ended 1/b"
+def test_a_disconnect_by_the_peer_is_reported(connections: ConnectionPair) -> None:
+    connections.other.close()
+    connections.poll(2)
+    assert connections.events[-1] == "ended 1/b"
 
 
 @pytest.mark.parametrize("trigger", ["flush", "large frame", "close"])
-def test_held_frames_are_written_in_order(ends: ConnectionPair, trigger: str) -> None:
-    ends.wires.can_hold = lambda: True
-    assert ends.wires.send("1/b", b"ping")
-    assert ends.wires.send("1/b", b"pong")
-    held = ends.wires.backlog("1/b")
+def test_held_frames_are_written_in_order(connections: ConnectionPair, trigger: str) -> None:
+    connections.wires.can_hold = lambda: True
+    assert connections.wires.send("1/b", b"ping")
+    assert connections.wires.send("1/b", b"pong")
+    held = connections.wires.backlog("1/b")
     assert held == 2 * 24
     if trigger == "large frame":
-        ends.wires.send("1/b", bytes(2000))
+        connections.wires.send("1/b", bytes(2000))
     else:
-        getattr(ends.wires, trigger)()
-    assert ends.wires.backlog("1/b") == 0
-    sealed = ends.read(held)
-    assert [ends.theirs.open(each) for each in (sealed[4:24], sealed[28:])] == [b"ping", b"pong"]
+        getattr(connections.wires, trigger)()
+    assert connections.wires.backlog("1/b") == 0
+    sealed = connections.read(held)
+    assert [connections.theirs.open(each) for each in (sealed[4:24], sealed[28:])] == [
+        b"ping",
+        b"pong",
+    ]

@@ -28,14 +28,14 @@ FLAGS = [
     "--host-resolver-rules=MAP *.test 127.0.0.1",
 ]
 PATIENCE_MS = 120_000
-"""Long, since waiting ends when what is waited for is there: a busy machine is no fault of a page."""
+"""A wait ends when its condition holds, so a long timeout only tolerates a busy machine."""
 expect.set_options(timeout=PATIENCE_MS)
 
 
-# Not for the session: while Playwright is open its loop runs in this thread, and no other may.
+# Not session-scoped: while Playwright is open, no other event loop can run in this thread.
 @pytest.fixture(scope="package")
 def chromium() -> Iterator[Browser]:
-    """The browser. Where there is none the tests are skipped, or fail when CI=true."""
+    """The browser. Without one, the tests are skipped, or fail when CI=true."""
     if CHROMIUM is None:
         not_installed("chromium-headless-shell")
     with sync_playwright() as playwright:
@@ -46,11 +46,11 @@ def chromium() -> Iterator[Browser]:
 
 @pytest.fixture(scope="package")
 def hub(tmp_path_factory: pytest.TempPathFactory) -> Iterator[content.Filled]:
-    """A node with people, packages and documentation, the same for all modules that only read."""
+    """A node with users, packages and documentation, shared by the modules that only read."""
     folder = tmp_path_factory.mktemp("hub")
     settings = {
         "UPSTREAM_ENABLED": "true",
-        "OFFLINE": "true",  # there is a mirror to administer, and nothing is ever asked
+        "OFFLINE": "true",  # the mirror's pages exist, but nothing is requested from the upstream
         "HEXHUB_BACKUP_DIR": str(folder / "backups"),
     }
     running = RunningNode(folder, settings)
@@ -68,7 +68,7 @@ Window = Callable[..., Page]
 
 @pytest.fixture
 def window(chromium: Browser, hub: content.Filled) -> Iterator[Window]:
-    """Opens windows, each with cookies of its own; what goes wrong in one fails the test."""
+    """Opens windows with separate cookies. An error in any window fails the test."""
     contexts: list[BrowserContext] = []
     faults: list[str] = []
 
@@ -88,7 +88,7 @@ def window(chromium: Browser, hub: content.Filled) -> Iterator[Window]:
 
 
 def _elsewhere(base: str, address: str) -> list[str]:
-    """A page asks no other host for anything, ever."""
+    """A page never sends a request to another host."""
     if address.startswith((base, "data:", "blob:", "about:")):
         return []
     return [f"asked {address}"]
@@ -96,7 +96,7 @@ def _elsewhere(base: str, address: str) -> list[str]:
 
 @pytest.fixture
 def page(window: Window) -> Page:
-    """A window of somebody who is not signed in."""
+    """A window of an anonymous visitor."""
     return window()
 
 
@@ -109,7 +109,7 @@ def mara_page(window: Window) -> Page:
 
 
 def sign_in(page: Page, name: str) -> None:
-    """Sign in by the form."""
+    """Sign in through the form."""
     page.goto("/login")
     page.fill("input[name=username]", name)
     page.fill("input[name=password]", PASSWORD)
@@ -118,5 +118,5 @@ def sign_in(page: Page, name: str) -> None:
 
 
 def decoded(text: str) -> object:
-    """What a page wrote down for the test."""
+    """Return the values that a page recorded for the test."""
     return json.loads(text)

@@ -63,7 +63,7 @@ document.querySelector("#out").textContent = JSON.stringify(seen);
 
 @dataclass(frozen=True)
 class Filled:
-    """A node with content, and keys of its people."""
+    """A node with content, and its users' API keys."""
 
     node: RunningNode
     mara: str

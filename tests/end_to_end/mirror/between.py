@@ -16,20 +16,20 @@ PASSED = ("etag", "content-type", "cache-control", "location")
 
 @dataclass
 class UpstreamProxy:
-    """A way to `port`, where another process may be dead or alive."""
+    """A proxy to `port`, whose process may be running or stopped."""
 
     port: int
     url: str = ""
     files: dict[str, bytes] = field(default_factory=dict)
-    """Files that are served here, by path, the upstream having none."""
+    """Files that the proxy serves itself, by path, because the upstream lacks them."""
     requests: Counter[str] = field(default_factory=Counter)
     held: str | None = None
-    """The path of which half is passed on, and the rest never."""
+    """The path whose response stops halfway."""
     in_the_middle: threading.Event = field(default_factory=threading.Event)
     let_go: threading.Event = field(default_factory=threading.Event)
 
     def hold(self, path: str) -> None:
-        """Stop in the middle of the next answer for a path, until `let_go`; then cut it off."""
+        """Pause the next response for a path halfway until `let_go`, and then truncate it."""
         self.in_the_middle.clear()
         self.let_go.clear()
         self.held = path
@@ -40,7 +40,7 @@ class UpstreamProxy:
 
 @contextmanager
 def upstream_proxy(port: int) -> Iterator[UpstreamProxy]:
-    """Serve the way to `port` on a port of its own."""
+    """Run a proxy to `port` on a free port."""
     way = UpstreamProxy(port)
 
     class Handler(BaseHTTPRequestHandler):

@@ -61,16 +61,16 @@ def upstream(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningNode]:
 
 
 @pytest.fixture(scope="module")
-def way(upstream: RunningNode) -> Iterator[UpstreamProxy]:
-    """What lies between the mirror and its upstream; it adds a build of Hex."""
-    with upstream_proxy(upstream.port) as way:
+def proxy(upstream: RunningNode) -> Iterator[UpstreamProxy]:
+    """The proxy between the mirror and its upstream, which adds a build of Hex."""
+    with upstream_proxy(upstream.port) as proxy:
         rows = f"9.9.9,{hashlib.sha512(BUILD).hexdigest()},1.14.0\n".encode()
-        way.files |= {
+        proxy.files |= {
             "/installs/hex-1.x.csv": rows,
             "/installs/hex-1.x.csv.signed": base64.encodebytes(bytes(256)),
             INSTALL: BUILD,
         }
-        yield way
+        yield proxy
 
 
 @pytest.fixture(scope="module")
@@ -81,8 +81,8 @@ def upstream_key(upstream: RunningNode, tmp_path_factory: pytest.TempPathFactory
 
 
 @pytest.fixture(scope="module")
-def settings(way: UpstreamProxy, upstream_key: Path) -> dict[str, str]:
-    return mirroring(way.url, upstream_key)
+def settings(proxy: UpstreamProxy, upstream_key: Path) -> dict[str, str]:
+    return mirroring(proxy.url, upstream_key)
 
 
 def _lock(directory: Path) -> Path:
@@ -335,19 +335,19 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
     node: RunningNode,
     upstream: RunningNode,
     upstream_key: Path,
-    way: UpstreamProxy,
+    proxy: UpstreamProxy,
     tmp_path: Path,
     path: str,
 ) -> None:
     """It must not wait for ever: its HTTP client repeats by itself what says to come again soon."""
     repository = Repository("hexpm", node.url, upstream_key.read_text())
     project = Rebar3Project(tmp_path, '[{fir, "~> 1.0"}]', [repository])
-    way.hold(path)
+    proxy.hold(path)
     with project.start("get-deps") as client:
         try:
-            way.wait_for_the_middle()
+            proxy.wait_for_the_middle()
             upstream.kill()
-            way.let_go.set()
+            proxy.let_go.set()
             printed, _ = client.communicate(timeout=60)
         finally:
             client.kill()
@@ -362,16 +362,16 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
 
 
 def test_an_upstream_that_is_killed_in_mid_fetch_leaves_nothing_behind(
-    node: RunningNode, upstream: RunningNode, way: UpstreamProxy, bundle: Path
+    node: RunningNode, upstream: RunningNode, proxy: UpstreamProxy, bundle: Path
 ) -> None:
     """It stays dead for the tests that follow; `bundle` leaves all that they need."""
     path = "/tarballs/oak-1.0.0.tar"
-    way.hold(path)
+    proxy.hold(path)
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(node.request, "GET", path)
-        way.wait_for_the_middle()
+        proxy.wait_for_the_middle()
         upstream.kill()
-        way.let_go.set()
+        proxy.let_go.set()
         response = waiting.result()
     assert (response.status, "retry-after" in response.headers) == (503, True)
     _nothing_is_left_of(node, path)

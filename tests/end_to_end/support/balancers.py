@@ -1,4 +1,4 @@
-"""A load balancer in front of several nodes, with the very file that `hexhub gen-config` prints."""
+"""A load balancer in front of several nodes, with the unmodified output of `hexhub gen-config`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Balancer:
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Response:
-        """One request on a connection of its own."""
+        """Send one request on a new connection."""
         return request(self.port, method, path, key=key, body=body, headers=headers)
 
 

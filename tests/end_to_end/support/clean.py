@@ -59,7 +59,7 @@ def mark_installed(root: Path, stamp: str) -> None:
 
 
 class Machine:
-    """A home and a directory; commands see no variable but those given here."""
+    """A home and a working directory. Commands see only the variables that are set here."""
 
     hosts: Path | None = None
     """What is /etc/hosts for its commands, which then run in a network without an outside."""
@@ -87,7 +87,7 @@ class Machine:
         )
 
     def run(self, script: str) -> str:
-        """Run lines of a shell, each of which must succeed."""
+        """Run shell commands, each of which must succeed."""
         output = self.try_run(script)
         assert output.code == 0, f"{script}\n{output.code}\n{output.text}"
         return output.text
@@ -102,13 +102,13 @@ class Machine:
             (self.home / name).write_bytes(pem)
         if self.verifies_build_lists():
             self.run('mix local.public_keys --force "$HOME/builds.pem"')
-        # With the Hex that is installed on this machine: here there is none yet.
+        # Copy this machine's Hex into the home, which starts without one.
         installed = f"MIX_HOME={mix_home()}"
         self.run(f'{installed} mix hex.repo set hexpm --public-key "$HOME/upstream.pem"')
 
 
 class Builds:
-    """The Hex and the rebar3 of this machine as `installs/` has them, signed by a key of our own."""
+    """This machine's Hex and rebar3 in the layout of `installs/`, signed with a test key."""
 
     def __init__(self, elixir: str = "1.14.0", hex_home: Path | None = None) -> None:
         home = hex_home or Path(mix_home())

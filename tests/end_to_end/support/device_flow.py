@@ -40,7 +40,7 @@ class Account:
         return output
 
     def let_in(self, address: str) -> None:
-        """Open the address that a client shows, and agree to everything."""
+        """Open the URL that a client prints, and approve every scope."""
         page = self.browser.get(address)
         done = self.browser.submit(page, "/oauth/device/authorize", decision="approve")
         assert b"Device authorized" in done.body, done.body
@@ -59,7 +59,7 @@ def create_account(node: RunningNode, name: str) -> Account:
 
 
 def shown_address(process: subprocess.Popen[str]) -> str:
-    """The address that the client prints, for a browser that it could not open."""
+    """Return the URL that the client prints when it cannot open a browser."""
     assert process.stdout is not None
     deadline = time.monotonic() + WAIT_S
     seen = ""

@@ -1,4 +1,4 @@
-"""File systems of their own for tests: one in memory that fills, one on a file that breaks."""
+"""Separate file systems for tests: one in memory that can fill, and one on a file that can fail."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class BreakingDisk:
             skip_or_fail("no loop device can be mounted here")
 
     def fail(self) -> None:
-        """Let the kernel find an error: from here on it takes no writes."""
+        """Make the kernel detect an error, after which the file system is read-only."""
         device = os.stat(self.folder).st_dev
         name = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}").resolve().name
         Path(f"/sys/fs/ext4/{name}/trigger_fs_error").write_text("x")
@@ -70,7 +70,7 @@ class BreakingDisk:
 
 
 def fill(folder: Path, leave: int) -> Path:
-    """Write a file until only `leave` bytes are free; delete it to make room again."""
+    """Write a file until only `leave` bytes are free. Delete it to free the space again."""
     path = folder / "filler"
     with path.open("ab", buffering=0) as file:
         while True:

@@ -9,7 +9,7 @@ from tests.programs import skip_or_fail
 
 
 class Clock:
-    """The time of day of one process, as far from the real one as it is told."""
+    """Shifts the wall clock of one process by an offset."""
 
     def __init__(self, file: Path) -> None:
         found = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")

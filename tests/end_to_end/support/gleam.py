@@ -28,7 +28,7 @@ asyncio.run(main(*sys.argv[1:]))
 
 
 def copy_with_key(public_key: bytes, copy: Path) -> None:
-    """Copy the program with another public key for hex.pm's."""
+    """Copy the program, and replace its built-in public key of hex.pm."""
     program = Path(shutil.which("gleam") or "").read_bytes()
     start = program.index(BEGIN)
     end = program.index(END, start) + len(END)

@@ -1,4 +1,4 @@
-"""mix with the Hex client in a home of its own, and projects to publish and to fetch for."""
+"""Runs mix and Hex in a separate home directory, with projects that publish and fetch."""
 
 from __future__ import annotations
 
@@ -65,13 +65,13 @@ class Mix:
         }
 
     def extended(self, variables: Mapping[str, str]) -> Mix:
-        """The same developer with more in the environment."""
+        """Return the same developer with additional environment variables."""
         other = copy.copy(self)
         other._environment = self._environment | dict(variables)
         return other
 
     def start(self, directory: Path, *arguments: str, stdin: int = subprocess.DEVNULL) -> Started:
-        """Begin `mix ARGUMENTS`, which waits for something; both of its streams are its output."""
+        """Start an interactive `mix ARGUMENTS`. Its output combines both streams."""
         return Started(
             ["mix", *arguments],
             cwd=directory,
@@ -92,7 +92,7 @@ class Mix:
         return run(["mix", *arguments], cwd=directory, environment=self._environment)
 
     def run(self, directory: Path, *arguments: str) -> str:
-        """Run `mix ARGUMENTS`, which must succeed; both of its streams."""
+        """Run `mix ARGUMENTS`, which must succeed, and return both output streams."""
         output = self.try_run(directory, *arguments)
         assert output.code == 0, f"mix {' '.join(arguments)}: {output.code}\n{output.text}"
         return output.text

@@ -1,4 +1,4 @@
-"""A person at a browser: cookies, pages and forms over plain HTTP, without scripts."""
+"""Simulates a browser user with cookies, pages and forms over plain HTTP, without scripts."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
 
 
 class Person:
-    """Opens pages of a node and sends their forms as they are, with what is typed."""
+    """Opens a node's pages, and submits their forms with the entered values."""
 
     def __init__(self, node: RunningNode) -> None:
         self._node = node
         self._cookies: dict[str, str] = {}
 
     def get(self, address: str) -> Response:
-        """Open an address, and follow where it leads."""
+        """Open a URL, and follow redirects."""
         for _ in range(5):
             parts = urlsplit(address)
             response = self._request("GET", f"{parts.path}?{parts.query}")
@@ -31,7 +31,7 @@ class Person:
         return response
 
     def submit(self, page: Response, action: str, **typed: str) -> Response:
-        """Send the form of a page that goes to `action`, and follow where it leads."""
+        """Submit the page's form whose action is `action`, and follow redirects."""
         text = page.body.decode()
         _, found, rest = text.partition(f'action="{action}"')
         assert found, f"no form for {action}:\n{text}"
@@ -54,7 +54,7 @@ class Person:
 
 
 def _fields(form: str) -> list[tuple[str, str]]:
-    """What the inputs of a form hold; boxes only where they are ticked."""
+    """Return the values of a form's inputs, without unchecked checkboxes."""
     found = []
     for tag in INPUT.findall(form):
         of = {name: html.unescape(value) for name, value in ATTRIBUTE.findall(tag)}

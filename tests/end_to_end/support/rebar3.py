@@ -1,4 +1,4 @@
-"""rebar3 in a home of its own, and projects for it to fetch the dependencies of."""
+"""Runs rebar3 in a separate home directory, with projects that have dependencies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ DEFAULT = os.environ.get("TEST_CLIENTS") or "oldest"
 
 
 def require_rebar3() -> None:
-    """Skip without rebar3 on a developer's machine; fail in CI, where it has to be."""
+    """Without rebar3, skip the test on a developer's machine, and fail it in CI."""
     require("rebar3")
 
 
@@ -58,8 +58,8 @@ class Repository:
 class Rebar3Project:
     """An application with dependencies, in a directory with its own home and caches.
 
-    rebar3 3.19 takes the address of the repository named `hexpm` from `HEX_CDN` alone and ignores
-    that entry's `repo_url`; the key it takes from the entry. So a repository of that name sets both.
+    rebar3 3.19 reads the URL of the repository `hexpm` only from `HEX_CDN`, and its key only from
+    the `repos` entry. A repository of that name therefore sets both.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class Rebar3Project:
         )
 
     def start(self, *arguments: str, stdin: int = subprocess.DEVNULL) -> Started:
-        """Begin `rebar3 ARGUMENTS`, which waits for something; both of its streams are its output."""
+        """Start an interactive `rebar3 ARGUMENTS`. Its output combines both streams."""
         return Started(
             ["rebar3", *arguments],
             cwd=self.directory,

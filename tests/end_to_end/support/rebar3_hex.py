@@ -22,7 +22,7 @@ USER_AGENT = "hex_core/0.10.1 (httpc) (OTP/25) (erts/13.1.5)"
 
 @dataclass(frozen=True)
 class Reply:
-    """An answer as the plugin sees it: no term when there is no body."""
+    """A response as the plugin decodes it. Without a body, it has no term."""
 
     status: int
     headers: Mapping[str, str]
@@ -39,14 +39,14 @@ class Reply:
 
 @dataclass(frozen=True)
 class Upload:
-    """What became of a request with `Expect: 100-continue`."""
+    """The outcome of a request with `Expect: 100-continue`."""
 
-    continued: bool  # the node asked for the body
+    continued: bool  # the node requested the body
     reply: Reply
 
 
 def basic(user: str, password: str = PASSWORD) -> str:
-    """The Basic credentials with which the plugin makes its keys."""
+    """The Basic credentials with which the plugin creates its keys."""
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
@@ -67,7 +67,7 @@ class HttpServer(Protocol):
 
 
 class Rebar3Hex:
-    """The plugin with one credential; every call speaks Erlang terms."""
+    """The plugin with one credential. Every request uses Erlang terms."""
 
     def __init__(self, node: HttpServer, credential: str | None) -> None:
         self._node = node
@@ -110,7 +110,7 @@ class Rebar3Hex:
         assert reply.status == 201, reply
 
     def upload(self, path: str, content: bytes, framing: Mapping[str, str]) -> Upload:
-        """POST that sends its body only when the node says 100; `framing` announces the body."""
+        """Send a POST's body only after the node returns 100. `framing` announces the body."""
         fields = {
             "host": f"127.0.0.1:{self._node.port}",
             **self._headers(),

@@ -25,7 +25,7 @@ class Dependency:
 
 @dataclass(frozen=True)
 class Release:
-    """One release as the registry tells it; checksums in lower-case hex."""
+    """One release of a registry entry. Checksums are in lowercase hexadecimal."""
 
     version: str
     inner_checksum: str
@@ -59,7 +59,7 @@ def read_names(resource: bytes, public_key: str) -> list[str]:
 
 
 def verified_payload(resource: bytes, public_key: str) -> bytes:
-    """The payload of a signed resource; an exception when its signature is not the key's."""
+    """Return the payload of a signed resource. Raises if the key does not verify its signature."""
     signed = dict(_fields(gzip.decompress(resource)))
     key = serialization.load_pem_public_key(public_key.encode())
     assert isinstance(key, rsa.RSAPublicKey)

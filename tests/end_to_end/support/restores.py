@@ -15,7 +15,7 @@ from tests.support.node import ROOT, Output, run
 
 
 def offline(data: Path, *arguments: str, **settings: str) -> Output:
-    """Run `hexhub ARGUMENTS` where no node runs."""
+    """Run `hexhub ARGUMENTS` without a running node."""
     environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(data), **settings}
     command = [sys.executable, "-m", "hexhub", *arguments]
     return run(command, cwd=ROOT, environment=environment)
@@ -30,7 +30,7 @@ def restore(backup: Path, phrase: Path, data: Path, **settings: str) -> None:
 
 @pytest.fixture
 def bucket() -> Iterator[Mapping[str, str]]:
-    """The settings of a node that keeps its objects in a bucket."""
+    """The settings of a node that stores its objects in a bucket."""
     with buckets.server() as server:
         created = asyncio.run(buckets.make_bucket(server))
         host, _, port = server.removeprefix("http://").partition(":")

@@ -37,9 +37,9 @@ class Private:
 
 
 class Traffic:
-    """Publishes one package after another through the load balancer, and reads what it saw succeed.
+    """Publishes packages through the load balancer, and downloads those that were acknowledged.
 
-    Every second one is published by the requests of rebar3's plugin. What is private is read too.
+    Every second publish uses the requests of rebar3's plugin. A private package is downloaded too.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class Traffic:
             content = package(name)
             while not self._ended.is_set():
                 status = self._status(self._publish_once, number, name, content)
-                # 422: an earlier try, whose answer was lost, had published it.
+                # 422: an earlier attempt published it, but its response was lost.
                 if status in (201, 422):
                     self.seen[name] = sha256(content)
                     break
@@ -113,7 +113,7 @@ class Traffic:
         return self._front.request("GET", path, key=key).status
 
     def _status(self, ask: Callable[P, int], *args: P.args, **kwargs: P.kwargs) -> int:
-        """What was answered; 0 for nothing."""
+        """Return the response's status, or 0 if there was no response."""
         try:
             return ask(*args, **kwargs)
         except (OSError, http.client.HTTPException):
@@ -121,7 +121,7 @@ class Traffic:
 
 
 def fetch_by_rebar3(front: Balancer, pem: str, folder: Path, name: str) -> None:
-    """A new project gets this package, with rebar3."""
+    """Fetch this package into a new rebar3 project."""
     repository = Repository("hexpm", f"http://127.0.0.1:{front.port}/repo", pem)
     project = Rebar3Project(folder, f'[{{{name}, "1.0.0"}}]', [repository])
     output = project.run("get-deps")
@@ -143,7 +143,7 @@ class MixDeveloper:
         self.refused: list[str] = []
 
     def publish(self, name: str) -> None:
-        """One package; tried again until it is there, as a person would."""
+        """Publish one package, and retry until it succeeds, as a user would."""
         project = write_project(self._folder, name, "1.0.0")
         self._mix.run(project, "hex.build", "--output", "built.tar")
         built = (project / "built.tar").read_bytes()
@@ -153,14 +153,14 @@ class MixDeveloper:
             output = self._mix.try_run(project, "hex.publish", "package", "--yes")
             if output.code:
                 self.refused.append(output.text)
-            # An earlier try, whose answer was lost, had published it.
+            # An earlier attempt published it, but its response was lost.
             return output.code == 0 or "already published" in output.text
 
         until(once, f"{name} is published: {self.refused[-1:]}")
         self.seen[name] = sha256(built)
 
     def fetch(self, name: str) -> None:
-        """A new project gets this package and runs it."""
+        """Fetch this package into a new project, and run it."""
         project = write_project(self._folder, f"uses_{name}", "0.1.0", f'[{{:{name}, "1.0.0"}}]')
         self._mix.run(project, "deps.get")
         assert (project / "deps" / name / "mix.exs").exists()

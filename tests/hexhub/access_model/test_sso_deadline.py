@@ -184,17 +184,19 @@ STEPS = (
 
 
 @pytest.mark.parametrize(
-    ("face", "seeds"),
+    ("serving_mode", "seeds"),
     [
         pytest.param("hot", 1, marks=pytest.mark.extended),
         pytest.param("hot", 8, marks=pytest.mark.release),
         pytest.param("readers", 1, marks=pytest.mark.release),
     ],
 )
-async def test_no_credential_outlasts_the_last_confirmation(tmp_path, face, seeds):
+async def test_no_credential_outlasts_the_last_confirmation(tmp_path, serving_mode, seeds):
     checks, settings = Counter(), {"rate_limits": "false", "hexhub_metrics": "token"}
     for seed in range(seeds):
-        async with running_directory(tmp_path / str(seed), face=face, **settings) as scim:
+        async with running_directory(
+            tmp_path / str(seed), serving_mode=serving_mode, **settings
+        ) as scim:
             await (company := Company(scim, seed, checks)).start()
             for step in (Company.sign_in, *company.random.choices(STEPS, k=10)):
                 person = company.random.choice(company.people)

@@ -20,7 +20,7 @@ async def backup(hub: TestHub, path: Path, **options: object) -> Path:
 
 
 async def restore_backup(path: Path, folder: Path, *, root: bytes | None = None) -> bytes:
-    """Restore a backup into a folder's data directory; the root secret of the new hub."""
+    """Restore a backup into a folder's data directory, and return the new hub's root secret."""
     header, wrapped = read.read_header(path)
     old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
     assert old is not None

@@ -1,4 +1,4 @@
-"""The command line in this process, against a hub in this process."""
+"""Runs the command line against a hub, both in this process."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ REMOTE_ADMIN = "remote_admin"
 
 @dataclass(frozen=True)
 class Output:
-    """How a command ended, and what it printed."""
+    """A command's exit code and output."""
 
     code: int
     out: str
@@ -39,7 +39,7 @@ class Output:
 
 
 class Node:
-    """A hub that listens to its operator."""
+    """A hub with a control socket."""
 
     audit_actor = "operator"
 
@@ -48,7 +48,7 @@ class Node:
         self.data_dir = data_dir
 
     async def __call__(self, *arguments: str, stdin: str = "", **environ: str) -> Output:
-        """Run `hexhub ARGUMENTS` with this environment and nothing else."""
+        """Run `hexhub ARGUMENTS` with only this environment."""
         known = {"DATA_DIR": str(self.data_dir), "UPSTREAM_ENABLED": "false"} | environ
         return await asyncio.to_thread(run, *arguments, stdin=stdin, environ=known)
 
@@ -90,7 +90,7 @@ def _works_remotely(command: str = "", subcommand: str = "") -> bool:
 
 
 def run(*arguments: str, stdin: str = "", environ: dict[str, str]) -> Output:
-    """Run the command's `main` here, and catch what it prints and how it exits."""
+    """Run the command's `main` in this process, and capture its output and exit code."""
     out, err = io.StringIO(), io.StringIO()
     with (
         patch.dict(os.environ, {"PATH": os.environ["PATH"]} | environ, clear=True),

@@ -1,4 +1,4 @@
-"""Make tars and package tarballs, right ones and wrong ones, byte by byte."""
+"""Builds valid and invalid tar files and package tarballs, byte by byte."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def header(
     magic: bytes = b"ustar\x0000",
     fields: dict[int, bytes] | None = None,
 ) -> bytes:
-    """One header; `fields` puts bytes at offsets before the checksum is made."""
+    """Build one header. `fields` writes bytes at offsets before the checksum is computed."""
     block = bytearray(BLOCK)
 
     def put(offset: int, data: bytes) -> None:
@@ -39,7 +39,7 @@ def header(
 
 
 def padded(data: bytes) -> bytes:
-    """Data filled up with zeros to whole blocks."""
+    """Pad data with zeros to whole blocks."""
     return data + bytes(-len(data) % BLOCK)
 
 
@@ -74,7 +74,7 @@ def extended(data: bytes, flag: bytes = b"x") -> bytes:
 
 
 def gzip(pieces: Iterable[bytes]) -> bytes:
-    """One gzip member, made in passing."""
+    """Compress one gzip member as a stream."""
     stream = zlib.compressobj(6, zlib.DEFLATED, 31)
     return b"".join([*(stream.compress(piece) for piece in pieces), stream.flush()])
 
@@ -99,5 +99,5 @@ def package(
 
 
 def docs(entries: bytes) -> bytes:
-    """A documentation archive: `entries` behind an index page."""
+    """A documentation archive with an index page, followed by `entries`."""
     return gzip([file("index.html", b"<p>"), entries, END])

@@ -1,4 +1,4 @@
-"""Where the golden files are and how their JSON spells Erlang values (golden/README.md)."""
+"""Locates the golden files, and decodes their JSON form of Erlang values (golden/README.md)."""
 
 from __future__ import annotations
 
@@ -48,5 +48,5 @@ def value(spelled: Any) -> Any:
 
 
 def freeze(key: Any) -> Any:
-    """A list as a tuple, so that it can stand as a key of a dict."""
+    """Convert a list to a tuple, so that it can be a dictionary key."""
     return tuple(freeze(each) for each in key) if isinstance(key, list) else key

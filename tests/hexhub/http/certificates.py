@@ -1,4 +1,4 @@
-"""Certificates for tests: signed by themselves, good for a day."""
+"""Self-signed test certificates that are valid for a day."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hexhub.clock import utc_now
 
 
 def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path, Path]:
-    """A certificate for a host, or more of them, and its key, as files; their paths."""
+    """Write a certificate for one or more hosts and its key, and return their paths."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, host)])
     now = utc_now()

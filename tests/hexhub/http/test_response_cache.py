@@ -64,7 +64,7 @@ class ServingModes:
         return NO_HTTP.sub(b"HTTP/1.0 400", CHANGING.sub(b"", response)), in_order
 
     async def all(self, data: bytes, cuts: tuple[int, ...] = (), last: bytes = LAST) -> bytes:
-        """What every face answers, which is the same."""
+        """Return the response, which is the same in every serving mode."""
         asking = (self.send_request(port, data, cuts, last) for port in self.ports)
         answers = await asyncio.gather(*asking)
         longest = max((response for response, _ in answers), key=len)
@@ -88,7 +88,7 @@ async def received(reader: asyncio.StreamReader) -> tuple[bytes, bool]:
 @asynccontextmanager
 async def serving_modes(folder: Path) -> AsyncIterator[ServingModes]:
     async with AsyncExitStack() as stack:
-        hub = await stack.enter_async_context(hubs.running(folder, face="readers"))
+        hub = await stack.enter_async_context(hubs.running(folder, serving_mode="readers"))
         mara, stranger = await hub.user("mara"), await hub.user("nils")
         await hub.organization("acme", mara)
         for version in ("1.0.0", "1.1.0"):

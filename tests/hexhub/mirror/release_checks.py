@@ -29,7 +29,7 @@ class World:
         if name in self._running:
             await self.stop(name)
         stack = await self._stack.enter_async_context(AsyncExitStack())
-        settings = self.upstream.settings(self.folder) | {"face": "cold"} | settings
+        settings = self.upstream.settings(self.folder) | {"serving_mode": "cold"} | settings
         node = await stack.enter_async_context(operated(self.folder / name, **settings))
         node.hub.clock.ahead = self.upstream.ahead
         self._running[name] = node, stack

@@ -202,10 +202,12 @@ async def detect(node, attempts, *, serves_entries=True):
     return mirror.detection.is_hub
 
 
-@pytest.mark.parametrize("face", ["cold", "hot"])
-async def test_a_central_block_applies_behind_a_proxy_that_hides_the_key(world, monkeypatch, face):
+@pytest.mark.parametrize("serving_mode", ["cold", "hot"])
+async def test_a_central_block_applies_behind_a_proxy_that_hides_the_key(
+    world, monkeypatch, serving_mode
+):
     monkeypatch.setattr(repo, "_pem_response", missing_key)
-    world.central = await world.start("hidden", face=face)
+    world.central = await world.start("hidden", serving_mode=serving_mode)
     for _ in range(3):  # fills the response cache
         assert (await world.central.hub.nobody.get("/repo/packages/oak")).status == 200
     world.branch = await world.start_branch(world.central, "new")
@@ -253,7 +255,7 @@ async def test_detecting_a_hub_invalidates_cached_responses(world, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(repo, "_pem_response", missing_key)
         url = world.central.hub.url
-        node = await world.start("new", upstream_repo_url=f"{url}/repo", face="hot")
+        node = await world.start("new", upstream_repo_url=f"{url}/repo", serving_mode="hot")
         assert not await detect(node, MISSES_MAX)
     path, user = "/repo/tarballs/oak-1.1.0.tar", node.hub.nobody
     await add_rules(node, "retired")

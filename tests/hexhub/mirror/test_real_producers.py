@@ -49,7 +49,7 @@ async def test_a_used_package_is_revalidated_without_a_request(world, restarts):
 
 
 async def test_lists_confirm_a_package_for_less_than_an_hour(world):
-    node = await used(world, "pine", face="hot")
+    node = await used(world, "pine", serving_mode="hot")
     assert not await is_retired(node)
     world.upstream.retire("pine", "1.0.0")
     await world.advance(minutes=59)

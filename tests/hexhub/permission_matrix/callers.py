@@ -46,14 +46,14 @@ class Caller:
     organization: bool = False
     """A key of `acme`, or a token for one."""
     grants: frozenset[str] = frozenset()
-    """What was given to the credential: permissions as `domain` or `domain:resource`."""
+    """The credential's permissions, as `domain` or `domain:resource`."""
     job: bool = False
     """A CI job: it has its grants and no role."""
     token: bool = False
     password: bool = False
     alive: bool = True
     csrf: str = ""
-    """Of a browser: what its forms carry."""
+    """The CSRF token of a browser's forms."""
 
     @property
     def nobody(self) -> bool:
@@ -81,7 +81,7 @@ class Response:
 
 
 class Site:
-    """A hub to ask: by its addresses in turn, and by the operator's socket of its first node."""
+    """The hub under test. Requests rotate through its nodes, and commands use the first's socket."""
 
     def __init__(self, session: ClientSession, urls: Sequence[str], data_dir: Path) -> None:
         self._session, self._urls, self._data_dir = session, urls, data_dir
@@ -107,7 +107,7 @@ class Site:
         async with self._session.request(
             method, url + path, data=data, headers=sent, allow_redirects=False
         ) as response:
-            # The streams of the administration have no end.
+            # The administration pages' event streams never end.
             endless = response.headers.get("Content-Type", "").startswith("text/event-stream")
             body = b"" if endless else await response.read()
             if endless:
@@ -126,13 +126,13 @@ class Site:
         self._asked -= 1
 
     async def send(self, path: str, caller: Caller, fields: Mapping[str, str]) -> Response:
-        """A form, as the browser of this caller sends it."""
+        """Submit a form as this caller's browser does."""
         headers = {**caller.headers, "Content-Type": "application/x-www-form-urlencoded"}
         data = urlencode({"csrf": caller.csrf, **fields}).encode()
         return await self.send_request("POST", path, headers, data=data)
 
     async def operator(self, method: str, path: str, **body: object) -> Any:
-        """What the operator's command of this path would do."""
+        """Send a request to the control socket, as an operator's command does."""
         status, value = await asyncio.to_thread(
             control_socket.request, self._data_dir, method, path, body
         )
@@ -141,7 +141,7 @@ class Site:
 
 
 class World:
-    """The hub with everything that the routes are about."""
+    """The hub with every resource that the routes refer to."""
 
     def __init__(self, site: Site, hub: TestHub | None = None) -> None:
         self.site = site
@@ -153,7 +153,7 @@ class World:
         self._boss: Mapping[str, str] = {}
 
     async def key(self, owner: str, *permissions: str, name: str = "test", **more: object) -> str:
-        """The secret of a new key of a person, or of the organization `acme`."""
+        """Create a key for a user or for the organization `acme`, and return its secret."""
         whose = {"org": owner} if owner == "acme" else {"user": owner}
         wanted = [
             {
@@ -168,7 +168,7 @@ class World:
         return str(created["secret"])
 
     async def build(self) -> None:
-        """People, the organization, the packages; then every caller."""
+        """Create the users, the organization and the packages, and then every caller."""
         operator = self.site.operator
         for name in (*PEOPLE, *OTHERS):
             await operator(
@@ -208,7 +208,7 @@ class World:
         return await self.site.send_request(method, path, self._boss, value=value, data=data)
 
     async def publish(self, name: str, version: str = "1.1.0") -> None:
-        """Publish a release with its documentation, again if it is there."""
+        """Publish a release with its documentation, and replace it if it exists."""
         prefix = "/api/repos/acme" if name == "sec" else "/api"
         done = await self.boss(
             "POST", f"{prefix}/publish?replace=true", data=package(name, version)
@@ -218,7 +218,7 @@ class World:
         assert (await self.boss("POST", path, data=docs())).status == 201
 
     async def policy(self) -> None:
-        """Make the policy `strict`."""
+        """Create the policy `strict`."""
         done = await self.boss("PUT", "/api/orgs/acme/policies/strict", {"visibility": "private"})
         assert done.status in (200, 201), done
 
@@ -277,7 +277,7 @@ class World:
         add("expired key", expired, "boss", *ALL, alive=False)
 
     async def _tokens(self, add: Any) -> None:
-        """Tokens that keys are exchanged for: a scope is a permission."""
+        """Tokens that were exchanged for keys. Each scope is a permission."""
         whole, public = await self.key("boss", *ALL), await self.key("boss", "package:pub")
         administering = await self.key("acme", "organization", *ALL)
         plain = await self.key("acme", *ALL)
@@ -376,7 +376,7 @@ class World:
         self.browsers.append(replace(disabled, name="disabled", alive=False))
 
     async def sign_in(self, name: str) -> Caller:
-        """A browser in which this person has just given the password."""
+        """A browser in which this user has just entered the password."""
         visitor = await self.with_form(Caller(name, person=name), "/login")
         entered = await self.site.send("/login", visitor, {"username": name, "password": PASSWORD})
         assert entered.status == 303, entered
@@ -384,7 +384,7 @@ class World:
         return await self.with_form(replace(visitor, headers=headers), "/dashboard")
 
     async def with_form(self, caller: Caller, path: str) -> Caller:
-        """The caller with what its forms carry."""
+        """Return the caller with its CSRF token."""
         headers = {"Accept": "text/html", **caller.headers}
         if "Cookie" not in headers:
             headers["Cookie"] = (await self.site.send_request("GET", path, headers)).cookies

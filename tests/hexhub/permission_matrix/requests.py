@@ -33,7 +33,7 @@ LIMITS = "false"
 
 @dataclass(frozen=True)
 class MatrixRequest:
-    """A request of the matrix; `again`: the same route at its other address."""
+    """A request of the matrix. `again` marks the same route at its alternative path."""
 
     method: str
     pattern: str
@@ -48,7 +48,7 @@ class MatrixRequest:
 
     @property
     def path(self) -> str:
-        """The address, with what is there for what stands in braces."""
+        """Return the path, with existing resources in place of its parameters."""
         private = "{repository}" in self.pattern or "{organization}" in self.pattern
         name = "acme" if self.pattern.startswith("/orgs/") else "sec" if private else "pub"
         values = VALUES | {"name": name} | self.expected.path
@@ -57,7 +57,7 @@ class MatrixRequest:
 
 
 def table_of(route: Route) -> tuple[str, str, Mapping[str, Expectation]]:
-    """The part of the hub that answers a route, its name there, and what is expected there."""
+    """Return the site that serves a route, the route's name in it, and its expectation."""
     module = route.handler.__module__
     if route.allow.operator:
         path = route.pattern.removeprefix("/api/admin")
@@ -76,12 +76,12 @@ def table_of(route: Route) -> tuple[str, str, Mapping[str, Expectation]]:
 
 
 def _shape(pattern: str) -> str:
-    """The pattern, whatever its parameters are called."""
+    """Return the pattern without its parameter names."""
     return re.sub(r"\{\w+\*?\}", "{}", pattern)
 
 
 def _matrix_requests() -> Iterator[MatrixRequest]:
-    """Every route with what is expected of it; KeyError for one of which nothing is."""
+    """Return every route with its expectation. Raises KeyError for a route without one."""
     seen = set()
     everything = app.router().routes
     sites = defaultdict(set)
@@ -92,7 +92,7 @@ def _matrix_requests() -> Iterator[MatrixRequest]:
         site, name, table = table_of(route)
         again = (site, name) in seen
         if again and len(sites[route.method, _shape(route.pattern)]) > 1:
-            continue  # at the root a page or the registry answers there
+            continue  # at the root, a page or the registry has this path
         seen.add((site, name))
         yield MatrixRequest(route.method, route.pattern, site, table[name], again)
         if site == "api" and name in routes.API_AGAIN:
@@ -100,7 +100,7 @@ def _matrix_requests() -> Iterator[MatrixRequest]:
 
 
 def all_requests() -> list[MatrixRequest]:
-    """Pages last: wrong passwords are typed there, of which an address has few."""
+    """Pages come last: they submit wrong passwords, which are rate limited by IP address."""
     return sorted(_matrix_requests(), key=lambda requested: requested.site == "pages")
 
 
@@ -132,16 +132,16 @@ async def send_request(world: World, request: MatrixRequest, caller: Caller) -> 
 
 
 def is_authorized(request: MatrixRequest, response: Response, *, wanted: bool) -> bool:
-    """Whether an answer is that of somebody who may call this."""
+    """Whether a response shows that the caller was authorized."""
     if request.site == "admin":
         return response.status not in (401, 403)
     if response.status in (302, 303):
         return "/login" not in response.location
     if response.status == 404 and not request.expected.found:
-        return wanted  # there is nothing for anybody
+        return wanted  # the resource exists for no caller
     if response.status == 401 and request.site == "pages":
-        return True  # a wrong password, in a form that anybody may send
-    return response.status not in (401, 403, 404, 405)  # 405: the method is for nobody
+        return True  # a wrong password, in a form that anyone may submit
+    return response.status not in (401, 403, 404, 405)  # 405: no caller may use the method
 
 
 def with_input(requested, **changes):

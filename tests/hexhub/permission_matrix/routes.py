@@ -19,10 +19,10 @@ Rule: TypeAlias = Callable[[Caller], bool]
 
 @dataclass(frozen=True, kw_only=True)
 class Expectation:
-    """Who is let in, and what is sent.
+    """The callers that a route admits, and the request to send.
 
-    `found`: whether who is let in gets something; where not, a 404 says nothing of them.
-    `tried_by`: who asks at all, where the request would end what the others need.
+    `found` states whether the resource exists; if not, a 404 does not show a refusal. `tried_by`
+    limits the callers, if the request would destroy a resource that the others need.
     """
 
     who: Rule
@@ -45,7 +45,7 @@ def expect(who: Rule, value: object = None, **more: Any) -> Expectation:
 
 
 def reads(caller: Caller) -> bool:
-    """Whether the API answers reads to what this caller shows; nobody reads what is public."""
+    """Whether the API accepts this caller's reads. Anonymous callers can read public data."""
     kinds = {grant.partition(":")[0] for grant in caller.grants}
     return caller.alive and (
         caller.nobody or caller.password or bool(kinds & {"api", "package", "organization"})
@@ -53,9 +53,9 @@ def reads(caller: Caller) -> bool:
 
 
 def writes(caller: Caller, package: str = "", *, administration: bool = False) -> bool:
-    """Whether it takes writes: of everything, of one package, or for the administration of `acme`.
+    """Whether the API accepts writes: to everything, to one package, or to administer `acme`.
 
-    A token that acts for a person asks for a second factor, which nobody here has.
+    A user's token requires a second factor, which no user here has.
     """
     enough = {"api", f"package:{package}"} | ({"organization"} if administration else set())
     person_by_token = caller.token and not caller.organization
@@ -64,7 +64,7 @@ def writes(caller: Caller, package: str = "", *, administration: bool = False) -
 
 
 def fetches(caller: Caller, *also: str) -> bool:
-    """Whether it opens the repository of `acme` to a member."""
+    """Whether the credential gives a member access to the repository of `acme`."""
     enough = {"repositories", "repository:acme", *also}
     return (
         caller.alive and (caller.job or caller.is_at_least("read")) and bool(enough & caller.grants)
@@ -76,7 +76,7 @@ def fetches_package(caller: Caller) -> bool:
 
 
 def downloads(caller: Caller) -> bool:
-    """Whether the API hands out files of `acme`: what the repository asks for, and reading."""
+    """Whether the API serves the files of `acme`, which needs repository and read access."""
     return member(caller) and (caller.password or fetches(caller))
 
 
@@ -84,7 +84,7 @@ def downloads(caller: Caller) -> bool:
 
 
 def anyone(caller: Caller) -> bool:
-    """On the API a credential that is no good is told so, even where none is needed."""
+    """The API rejects an invalid credential, even on a route that needs none."""
     return caller.alive
 
 
@@ -93,7 +93,7 @@ def everybody(caller: Caller) -> bool:
 
 
 def no_one(caller: Caller) -> bool:
-    """Who holds a link, or is served only with other settings."""
+    """The route needs a one-time link, or exists only with other settings."""
     return False
 
 
@@ -102,7 +102,7 @@ def account(caller: Caller) -> bool:
 
 
 def account_of_any_kind(caller: Caller) -> bool:
-    """Whoever shows a credential that is good for anything."""
+    """Any caller with a valid credential."""
     return caller.alive and not caller.nobody
 
 
@@ -121,7 +121,7 @@ def person(caller: Caller) -> bool:
 
 
 def uses_mcp(caller: Caller) -> bool:
-    """Whether the tools for assistants answer: reads of the API, or the permission for them alone."""
+    """Whether the caller may use the MCP tools, with read access or with their own permission."""
     return reads(caller) or (caller.alive and "mcp" in caller.grants)
 
 
@@ -134,7 +134,7 @@ def own_keys(caller: Caller) -> bool:
 
 
 def manages_keys(caller: Caller) -> bool:
-    """Members who write; a key of the organization only as its administrator."""
+    """Members with write access. An organization key needs the administrator role."""
     role = "admin" if caller.organization else "write"
     return writes(caller, administration=True) and caller.is_at_least(role)
 
@@ -173,12 +173,12 @@ def sets_up(caller: Caller) -> bool:
 
 
 def signed_in(caller: Caller) -> bool:
-    """Whether a browser shows a session that counts."""
+    """Whether a browser has a valid session."""
     return caller.browser and caller.alive and not caller.nobody
 
 
 def with_a_form(caller: Caller) -> bool:
-    """Anybody whose form was made for this browser; those of an ended session were not."""
+    """Any browser with a valid CSRF token. The token of a revoked session is invalid."""
     return caller.alive
 
 
@@ -438,9 +438,9 @@ API_AGAIN = {
         again=_delete_created_key,
     ),
 }
-"""Further requests to some of these, where it depends on what is asked for."""
+"""Further requests to the routes whose access depends on their parameters."""
 
-# The repository. A credential that is no good is nobody's there, and what may not be read is not there.
+# The repository treats an invalid credential as anonymous, and returns 404 for hidden packages.
 
 
 def _repository(who: Rule, name: str, lists: Rule | None = None) -> dict[str, Expectation]:
@@ -532,7 +532,7 @@ OPERATION = {
     "GET /api/cluster/status": expect(everybody),
     "POST /api/cluster/join": expect(operates, {}),
     "POST /api/cluster/leave": expect(operates, {}, tried_by=lambda caller: not operates(caller)),
-    # Only where the settings name a provider, and for the company's directory alone.
+    # These exist only with an SSO provider, and admit only the SCIM client.
     "GET /scim/v2/{path*}": expect(no_one),
     "POST /scim/v2/{path*}": expect(no_one),
     "PUT /scim/v2/{path*}": expect(no_one),
@@ -540,7 +540,7 @@ OPERATION = {
     "DELETE /scim/v2/{path*}": expect(no_one),
 }
 
-# Pages, for browsers: what they show is a session
+# Pages, which authenticate with a session cookie
 
 
 def of_role(role: str) -> Rule:
@@ -610,7 +610,7 @@ PAGES = {
     "GET /login/confirm/link": expect(signed_in, found=False),
     "POST /login/confirm/link": expect(signed_in, found=False),
     "POST /login/link": expect(no_one),
-    # Only where the settings name a provider.
+    # These exist only with an SSO provider.
     "GET /login/sso": expect(no_one),
     "GET /login/sso/callback": expect(no_one),
     "GET /login/sso/account": expect(no_one),

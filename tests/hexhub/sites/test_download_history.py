@@ -232,7 +232,7 @@ async def test_a_result_for_one_repository_states_that_it_omits_a_move(hub):
 
 @pytest.mark.release
 async def test_a_reader_process_reports_its_hits(tmp_path):
-    async with hubs.running(tmp_path, face=hubs.SERVING_MODES[-1]) as hub:
+    async with hubs.running(tmp_path, serving_mode=hubs.SERVING_MODES[-1]) as hub:
         mara, nils = await hub.user("mara"), await hub.user("nils")
         for name in ("acorn", "oak"):
             await mara.publish(package(name))

@@ -144,7 +144,7 @@ async def observe(user, routes, cases):
 
 
 async def start(world):
-    node = await world.start("hub", face="hot", upstream_retry_attempts="0")
+    node = await world.start("hub", serving_mode="hot", upstream_retry_attempts="0")
     user = await node.hub.user("mara")
     await node.hub.organization("acme", user)
     return node, user

@@ -57,7 +57,7 @@ class _Handler(MotoRequestHandler):
 
 @contextmanager
 def server() -> Iterator[str]:
-    """The address of an S3 server that is empty and forgets everything, unless one is named."""
+    """The URL of the configured S3 server, or else of an empty, temporary one."""
     if named := os.environ.get("TEST_S3_SERVER"):
         yield named
         return
@@ -85,25 +85,25 @@ async def make_bucket(server: str, **more: str) -> Bucket:
 
 @dataclass
 class Faults:
-    """What the proxy does to the next requests. `seen` are method and path of all."""
+    """The faults that the proxy injects. `seen` has the method and path of every request."""
 
     statuses: list[int] = field(default_factory=list)
-    """Answer with these instead of passing on; 0 closes the connection."""
+    """Return these statuses instead of forwarding; 0 closes the connection."""
     cut_after: list[int] = field(default_factory=list)
-    """Break answers with a body off after so many bytes."""
+    """Truncate response bodies after this many bytes."""
     flip: bool = False
-    """Change a byte of each body of an object."""
+    """Corrupt one byte of each object's body."""
     down: bool = False
     latency_s: float = 0.0
     missing_is_403: bool = False
-    """As S3 does without the right to list the bucket."""
+    """Respond as S3 does without permission to list the bucket."""
     lose_completion: bool = False
-    """Complete the next upload in parts, lose the answer, and know nothing of the upload after."""
+    """Complete the next multipart upload, drop the response, and then forget the upload."""
     completed: set[str] = field(default_factory=set)
     refuse_completion: bool = False
-    """Fail to complete uploads in parts."""
+    """Fail to complete multipart uploads."""
     keep_versions: bool = False
-    """Allow nobody to delete a version."""
+    """Deny the deletion of object versions."""
     no_delete_markers: bool = False
     """Omit the header of a delete marker, as Google Cloud Storage does."""
     refuse: Callable[[BaseRequest], tuple[int, str] | None] = lambda request: None
@@ -115,7 +115,7 @@ class Faults:
 
 @asynccontextmanager
 async def faulty(upstream: str) -> AsyncIterator[tuple[str, Faults]]:
-    """A proxy before a server, and its faults."""
+    """A proxy in front of a server, and its faults."""
     faults = Faults()
     async with ClientSession(auto_decompress=False, timeout=ClientTimeout(total=30)) as session:
 
@@ -167,7 +167,7 @@ def _refused(status: int, code: str = "") -> Response:
 async def _passed(
     request: BaseRequest, session: ClientSession, upstream: str, faults: Faults
 ) -> StreamResponse:
-    # The host stays the proxy's: it is signed.
+    # The Host header remains the proxy's, because it is signed.
     headers = {k: v for k, v in request.headers.items() if k.lower() != "expect"}
     body = await request.content.read()
     async with session.request(

@@ -1,4 +1,4 @@
-"""One S3 server for all tests of storages; each makes a bucket of its own."""
+"""One S3 server for all storage tests, each of which creates its own bucket."""
 
 from __future__ import annotations
 

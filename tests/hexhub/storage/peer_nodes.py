@@ -83,7 +83,7 @@ class StorageNode:
         ]
 
     def stop_responding(self) -> None:
-        """Nobody listens at its address any more."""
+        """Close the node's listening socket."""
         self.address = ("127.0.0.1", 1)
 
     def path(self, checksum: bytes) -> Path:
@@ -96,7 +96,7 @@ class StorageNode:
         return await (await self.storage.open(checksum)).read()
 
     def spooled(self, content: bytes) -> Spooled:
-        """A body as an upload leaves it."""
+        """Return a body as a spooled upload."""
         _, name = tempfile.mkstemp(dir=self.folder)
         Path(name).write_bytes(content)
         return Spooled(Path(name), len(content), hashlib.sha256(content).digest())

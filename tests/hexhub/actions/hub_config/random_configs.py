@@ -22,7 +22,7 @@ CHAT = "https://hooks.slack.com/services/T0/B0/abcdef"
 
 
 class Choices:
-    """A set-up as an export has it, of which each part is there or not."""
+    """A random configuration in the export's format, in which each section is optional."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)

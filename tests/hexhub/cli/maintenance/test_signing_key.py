@@ -63,9 +63,13 @@ async def assert_resigned(hub, client, paths, new):
         assert payload(after, new) == payload(old, OLD), path
 
 
-@pytest.mark.parametrize("face", ["hot", pytest.param("readers", marks=pytest.mark.release)])
-async def test_hosted_and_filtered_resources_are_signed_again(tmp_path, face, new, transport):
-    async with operated(tmp_path, transport, face=face) as node:
+@pytest.mark.parametrize(
+    "serving_mode", ["hot", pytest.param("readers", marks=pytest.mark.release)]
+)
+async def test_hosted_and_filtered_resources_are_signed_again(
+    tmp_path, serving_mode, new, transport
+):
+    async with operated(tmp_path, transport, serving_mode=serving_mode) as node:
         mara = await node.hub.user("mara")
         await node.hub.organization("acme", mara)
         for repository in (None, "acme"):

@@ -34,7 +34,7 @@ class MirrorSite:
     data_dir: Path
 
     async def fetch(self, path: str) -> bytes:
-        """Have a file kept, its bytes on the disk."""
+        """Fetch a file through the mirror, and wait until it is cached on disk."""
         response = await self.node.hub.nobody.get(f"/{path}")
         assert response.status == 200, response.body
         mirror = self.node.hub.hub.mirror
@@ -44,7 +44,7 @@ class MirrorSite:
 
 
 @pytest_asyncio.fixture
-async def place(
+async def mirror_site(
     tmp_path: Path, upstream_keys: tuple[Path, Path], transport: str
 ) -> AsyncIterator[MirrorSite]:
     """A mirror of an upstream with pine and oak, and a team with core at the mirror."""
@@ -66,8 +66,8 @@ async def place(
             yield MirrorSite(node, between, tmp_path / "node" / "data")
 
 
-async def test_repository_rules_are_added_listed_and_removed(place: MirrorSite) -> None:
-    node = place.node
+async def test_repository_rules_are_added_listed_and_removed(mirror_site: MirrorSite) -> None:
+    node = mirror_site.node
     output = await node("rules", "deny", "core", "--version", "< 2.0.0", "--repository", "acme")
     assert (output.code, output.out) == (DONE, "Added rule 'deny core < 2.0.0' for acme\n")
     for arguments in (("cooldown", "1d"), ("allow", "ui"), ("retired",), ("advisory", "high")):
@@ -83,9 +83,9 @@ async def test_repository_rules_are_added_listed_and_removed(place: MirrorSite) 
 
 
 async def test_a_license_rule_is_previewed_added_and_explained(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
-    node, lock = place.node, tmp_path / "mix.lock"
+    node, lock = mirror_site.node, tmp_path / "mix.lock"
     lock.write_text(f'%{{"pine": {{:hex, :pine, "1.0.0", "{SUM}", [:mix], [], "hexpm", "{SUM}"}}}}')
     tried = await node("rules", "test", "--lock", str(lock), "--licence", "Apache 2")
     assert (tried.code, "license deny Apache-2.0" in tried.out) == (RULE, True)
@@ -98,8 +98,10 @@ async def test_a_license_rule_is_previewed_added_and_explained(
     assert explained.out == "pine 1.0.0 passes (its license is Apache-2.0)\n"
 
 
-async def test_a_release_is_explained_by_the_rules_of_its_repository(place: MirrorSite) -> None:
-    node = place.node
+async def test_a_release_is_explained_by_the_rules_of_its_repository(
+    mirror_site: MirrorSite,
+) -> None:
+    node = mirror_site.node
     await node("rules", "deny", "*", "--repository", "acme")
     of_acme = await node("rules", "explain", "acme/core", "1.0.0")
     assert of_acme.out == "acme/core 1.0.0 refused by 'deny *'\n"
@@ -112,7 +114,7 @@ async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Mirr
 
 
 async def test_rules_test_evaluates_each_locked_release_in_its_repository(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
     lock = tmp_path / "mix.lock"
     rows = (("pine", "hexpm"), ("core", "hub:acme"), ("far", "elsewhere"))
@@ -124,7 +126,7 @@ async def test_rules_test_evaluates_each_locked_release_in_its_repository(
         )
         + "}\n"
     )
-    node = place.node
+    node = mirror_site.node
     assert (await node("rules", "test", "--lock", str(lock))).code == DONE
     for options, refused in (
         (("--cooldown", "7d"), "pine"),
@@ -139,9 +141,9 @@ async def test_rules_test_evaluates_each_locked_release_in_its_repository(
 
 
 async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
-    node = place.node
+    node = mirror_site.node
     await node("rules", "deny", "core", "--repository", "acme")
     remote = f'repo = "{node.hub.hub.url}/git/acme/core", commit = "{"a" * 40}"'
     for name, text in {
@@ -154,7 +156,7 @@ async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
 
 
 async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
     lock = tmp_path / "rebar.lock"
     lock.write_text(
@@ -162,7 +164,7 @@ async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
         ' {<<"open">>,{pkg,<<"open">>,<<"1.0.0">>},0},\n'
         ' {<<"pine">>,{pkg,<<"pine">>,<<"1.0.0">>},0}]}.\n'
     )
-    node = place.node
+    node = mirror_site.node
     await node("rules", "deny", "oak")
     for fetched in (True, False):
         added = await node("mirror", "add", "--lock", str(lock), "--json")
@@ -174,19 +176,23 @@ async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
         assert states["packages/open"] == ("skipped", "it is published here")
         assert "hexhub package export" in added.err
         assert states["tarballs/pine-1.0.0.tar"][0] == ("fetched" if fetched else "had")
-    assert place.between.requests["/tarballs/oak-1.0.0.tar"] == 0
+    assert mirror_site.between.requests["/tarballs/oak-1.0.0.tar"] == 0
     await node("rules", "remove", "deny oak")
     assert (await node("mirror", "add", "--lock", str(lock))).code == DONE
-    place.between.fault = "reset"
+    mirror_site.between.fault = "reset"
     await node("mirror", "evict", "oak")
     assert (await node("mirror", "add", "--lock", str(lock))).code == FAILED
 
 
-async def test_a_damaged_cached_file_is_detected_evicted_and_refetched(place: MirrorSite) -> None:
-    node, path = place.node, "tarballs/pine-1.0.0.tar"
-    body = await place.fetch(path)
+async def test_a_damaged_cached_file_is_detected_evicted_and_refetched(
+    mirror_site: MirrorSite,
+) -> None:
+    node, path = mirror_site.node, "tarballs/pine-1.0.0.tar"
+    body = await mirror_site.fetch(path)
     assert (await node("mirror", "verify")).out.endswith("0 damaged\n")
-    (file,) = [each for each in place.data_dir.rglob("*") if each.is_file() and _is(each, body)]
+    (file,) = [
+        each for each in mirror_site.data_dir.rglob("*") if each.is_file() and _is(each, body)
+    ]
     file.chmod(0o644)
     file.write_bytes(body[:-1] + bytes([body[-1] ^ 1]))
     found = await node("mirror", "verify")
@@ -209,11 +215,11 @@ def _is(file: Path, body: bytes) -> bool:
 
 
 async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry_entries(
-    place: MirrorSite,
+    mirror_site: MirrorSite,
 ) -> None:
-    node = place.node
+    node = mirror_site.node
     for name in ("pine", "oak"):
-        await place.fetch(f"tarballs/{name}-1.0.0.tar")
+        await mirror_site.fetch(f"tarballs/{name}-1.0.0.tar")
     node.hub.clock.ahead = timedelta(hours=2)
     await node.hub.nobody.get("/tarballs/pine-1.0.0.tar")
     rows = json.loads((await node("mirror", "show", "pine", "--json")).out)
@@ -229,13 +235,13 @@ async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry
 
 
 async def test_mirror_stats_count_responses_refusals_and_upstream_requests(
-    place: MirrorSite,
+    mirror_site: MirrorSite,
 ) -> None:
-    node = place.node
+    node = mirror_site.node
     await node("rules", "deny", "oak")
     await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
     await node.hub.nobody.get("/packages/pine")
-    place.between.fault = "html"
+    mirror_site.between.fault = "html"
     assert (await node.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 502
     value = json.loads((await node("mirror", "stats", "--json")).out)
     assert value["refused"] == {"deny": 1}
@@ -259,73 +265,78 @@ def _folder(folder: Path, *names: str) -> str:
 
 
 async def test_an_import_hides_no_package_of_the_upstream(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
     """A folder that one hosts oneself holds copies of what its packages need."""
     command = ("import", "static", _folder(tmp_path / "old", "pine", "loom"), "--repository=hexpm")
     command += ("--repository", "acme", "--user", "mara")
     for more in (("--dry-run",), ()):
-        done = await place.node(*command, *more)
+        done = await mirror_site.node(*command, *more)
         assert (done.code, "skipped pine-1.0.0.tar: name" in done.out) == (10, True), done
         assert "hexhub package allow acme/pine" in done.out
         assert "1 release" in done.out
-        assert (await place.node.hub.nobody.get("/packages/pine")).status == 200
-    assert (await place.node("package", "allow", "acme/pine")).code == 0
-    assert (await place.node(*command, "--dry-run")).code == 0
-    assert (await place.node(*command)).code == 0
-    assert (await place.node.hub.nobody.get("/packages/pine")).status == 200
+        assert (await mirror_site.node.hub.nobody.get("/packages/pine")).status == 200
+    assert (await mirror_site.node("package", "allow", "acme/pine")).code == 0
+    assert (await mirror_site.node(*command, "--dry-run")).code == 0
+    assert (await mirror_site.node(*command)).code == 0
+    assert (await mirror_site.node.hub.nobody.get("/packages/pine")).status == 200
 
 
 async def test_an_import_reports_names_that_it_could_not_check_upstream(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
-    mirror = place.node.hub.hub.mirror
+    mirror = mirror_site.node.hub.hub.mirror
     assert mirror is not None
     mirror.cache.evict("names")
-    place.between.fault = "reset"
+    mirror_site.between.fault = "reset"
     folder = _folder(tmp_path / "old", "pine")
-    done = await place.node("import", "static", folder, "--repository", "acme", "--user", "mara")
+    done = await mirror_site.node(
+        "import", "static", folder, "--repository", "acme", "--user", "mara"
+    )
     assert done.code == 0
     assert "1 names that could not be looked up at the upstream" in done.out
-    place.between.fault = None
-    place.node.hub.clock.ahead += timedelta(minutes=5)
+    mirror_site.between.fault = None
+    mirror_site.node.hub.clock.ahead += timedelta(minutes=5)
     await mirror.names.check_names()
-    assert "acme/pine" in (await place.node("package", "clashes")).out
+    assert "acme/pine" in (await mirror_site.node("package", "clashes")).out
 
 
 async def test_builds_of_otp_cross_an_air_gap_whatever_their_size(
-    place: MirrorSite, tmp_path: Path
+    mirror_site: MirrorSite, tmp_path: Path
 ) -> None:
     otp, folder = bytes(21 << 20), "builds/otp/ubuntu-24.04"
     line = f"OTP-27.3 0123abc 2025-06-01T10:20:30Z {hashlib.sha256(otp).hexdigest()}\n"
-    place.between.replayed |= {
+    mirror_site.between.replayed |= {
         f"/{folder}/builds.txt": line.encode(),
         f"/{folder}/OTP-27.3.tar.gz": otp,
     }
     file = str(tmp_path / "export")
-    assert await place.fetch(f"{folder}/OTP-27.3.tar.gz") == otp
-    assert (await place.node("mirror", "export", file)).code == 0
-    place.between.fault = "reset"
+    assert await mirror_site.fetch(f"{folder}/OTP-27.3.tar.gz") == otp
+    assert (await mirror_site.node("mirror", "export", file)).code == 0
+    mirror_site.between.fault = "reset"
     for name in ("OTP-27.3.tar.gz", "builds.txt"):
-        assert (await place.node("mirror", "evict", "--path", f"{folder}/{name}")).code == 0
-    assert (await place.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).status == 503
-    done = await place.node("mirror", "import", file)
+        assert (await mirror_site.node("mirror", "evict", "--path", f"{folder}/{name}")).code == 0
+    assert (await mirror_site.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).status == 503
+    done = await mirror_site.node("mirror", "import", file)
     assert done.code == 0, done
-    assert (await place.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).body == otp
+    assert (await mirror_site.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).body == otp
 
 
 async def test_mirror_commands_report_a_release_that_the_upstream_removed(
-    place: MirrorSite,
+    mirror_site: MirrorSite,
 ) -> None:
-    await place.fetch("tarballs/pine-1.0.0.tar")
-    mirror = place.node.hub.hub.mirror
+    await mirror_site.fetch("tarballs/pine-1.0.0.tar")
+    mirror = mirror_site.node.hub.hub.mirror
     assert mirror is not None
     row = mirror.index.get("tarballs/pine-1.0.0.tar")
     assert row is not None
     mirror.index.put(msgspec.structs.replace(row, removed_at=datetime(2026, 2, 3, tzinfo=UTC)))
     mirror.cache.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
     await mirror.index.flush()
-    assert "2026-02-03" in (await place.node("mirror", "show", "pine")).out
-    assert "1 cached release no longer exists upstream" in (await place.node("mirror", "stats")).out
-    explained = await place.node("rules", "explain", "pine", "1.0.0")
+    assert "2026-02-03" in (await mirror_site.node("mirror", "show", "pine")).out
+    assert (
+        "1 cached release no longer exists upstream"
+        in (await mirror_site.node("mirror", "stats")).out
+    )
+    explained = await mirror_site.node("rules", "explain", "pine", "1.0.0")
     assert "passes, but the upstream removed it" in explained.out

@@ -37,7 +37,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def hub(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[TestHub]:
     """A hub whose public port is answered by one reader."""
-    async with hubs.running(tmp_path_factory.mktemp("hub"), face="readers") as running:
+    async with hubs.running(tmp_path_factory.mktemp("hub"), serving_mode="readers") as running:
         yield running
         assert not running.faults, running.faults[0]
 

@@ -27,7 +27,7 @@ async def header(node, path=PINE, **headers):
 
 @pytest.mark.parametrize("path", [PINE, "/names", "/versions"])
 async def test_a_header_is_relayed_and_renewed_without_a_raft_write(world, path):
-    node, issued = await world.start("hub", face="hot"), world.upstream.issued[path]
+    node, issued = await world.start("hub", serving_mode="hot"), world.upstream.issued[path]
     miss = await get(node, path)
     await settle(node)
     applied, conditional = node.hub.hub.store.applied, {"If-None-Match": miss.headers["ETag"]}
@@ -43,7 +43,7 @@ async def test_a_header_is_relayed_and_renewed_without_a_raft_write(world, path)
 
 
 async def test_polled_lists_extend_only_resigned_files_beyond_two_minutes(world):
-    node, issued = await world.start("hub", face="hot"), world.upstream.issued[PINE]
+    node, issued = await world.start("hub", serving_mode="hot"), world.upstream.issued[PINE]
     await get(node, PINE)
     for _ in range(3):
         await poll(node)
@@ -55,7 +55,7 @@ async def test_polled_lists_extend_only_resigned_files_beyond_two_minutes(world)
 
 
 async def test_a_revalidation_replaces_the_cached_response(world):
-    node = await world.start("hub", face="hot")
+    node = await world.start("hub", serving_mode="hot")
     for _ in range(3):
         await get(node, PINE)
         await settle(node)
@@ -82,7 +82,7 @@ async def test_the_last_header_stays_with_its_file_across_a_restart(world, phase
 
 
 async def test_new_signing_keys_renew_the_cached_files_immediately(world):
-    node = await world.start("hub", face="hot")
+    node = await world.start("hub", serving_mode="hot")
     for phase in (Phase.RSA_ONLY, Phase.BOTH, Phase.ROTATED):
         world.upstream.enter(phase)
         await world.advance(seconds=6)
@@ -94,7 +94,7 @@ async def test_new_signing_keys_renew_the_cached_files_immediately(world):
 
 
 async def test_an_omitted_header_is_requested_again_after_two_minutes(world):
-    node, lifetime = await world.start("hub", face="hot"), world.upstream.lifetime
+    node, lifetime = await world.start("hub", serving_mode="hot"), world.upstream.lifetime
     await get(node, SIGNING)
     world.upstream.lifetime = None
     for _ in range(3):
@@ -144,7 +144,7 @@ async def test_relayed_headers_are_selected_and_bounded(world):
 
 
 async def test_key_lists_are_revalidated_after_five_seconds(world):
-    node = await world.start("hub", face="hot", anonymous_read="false")
+    node = await world.start("hub", serving_mode="hot", anonymous_read="false")
     node.hub.clock.stop()
     for count in (1, 2):
         for path in KEY_LISTS * 2:
@@ -166,7 +166,7 @@ async def test_a_key_list_is_opaque_but_bounded(world, body, status):
 
 
 async def test_the_api_retains_the_paths_of_the_key_lists(world):
-    node = await world.start("hub", face="hot")
+    node = await world.start("hub", serving_mode="hot")
     mara, files = await node.hub.user("mara"), world.upstream.files
     assert (await mara.post("/api/keys", {"name": "signing"})).status == 201
     for authorization in ({}, {"Authorization": "a hex.pm key"}):

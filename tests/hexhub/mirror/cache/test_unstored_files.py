@@ -19,7 +19,7 @@ BODY = tarball("large", "1.0.0", {"data": random.Random(1).randbytes(1_200_000)}
 async def world(tmp_path):
     async with open_world(tmp_path) as world:
         world.upstream.publish("large", "1.0.0", body=BODY)
-        world.node = await world.start("hub", face="hot")
+        world.node = await world.start("hub", serving_mode="hot")
         yield world
 
 

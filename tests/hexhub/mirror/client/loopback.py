@@ -19,7 +19,7 @@ Handler = Callable[[BaseRequest], Awaitable[StreamResponse]]
 
 @asynccontextmanager
 async def serving(response: Handler, context: ssl.SSLContext | None = None) -> AsyncIterator[str]:
-    """A server that answers so; its URL."""
+    """Start a server with this handler, and return its URL."""
     runner = ServerRunner(Server(response), shutdown_timeout=0.1)
     await runner.setup()
     await TCPSite(runner, "127.0.0.1", 0, ssl_context=context).start()

@@ -18,7 +18,7 @@ async def world(tmp_path):
 @pytest.fixture
 async def empty_node(world):
     """A hub with the setting, whose tasks have not run."""
-    node = await world.start("hub", face="hot", upstream_retry_attempts="0")
+    node = await world.start("hub", serving_mode="hot", upstream_retry_attempts="0")
     node.hub.clock.stop()
     await configure(node, complete=True)
     return node

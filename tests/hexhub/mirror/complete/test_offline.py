@@ -32,7 +32,7 @@ async def listed(node):
 
 
 async def disconnect(world, **settings):
-    return await world.start("hub", face="hot", offline="true", **settings)
+    return await world.start("hub", serving_mode="hot", offline="true", **settings)
 
 
 async def test_it_serves_unrequested_files_except_removed_and_blocked_ones(world, node):

@@ -31,7 +31,7 @@ OTP = "/builds/otp/amd64/ubuntu-24.04"
 
 @pytest.fixture
 async def offline(world):
-    return await world.start("offline", face="hot", hexhub_offline="true")
+    return await world.start("offline", serving_mode="hot", hexhub_offline="true")
 
 
 @pytest.fixture

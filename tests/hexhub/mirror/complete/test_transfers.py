@@ -25,7 +25,7 @@ def small_batches(monkeypatch):
 
 @pytest.fixture
 async def offline(world):
-    return await world.start("offline", face="hot", hexhub_offline="true")
+    return await world.start("offline", serving_mode="hot", hexhub_offline="true")
 
 
 async def export(world, node, name, since=None):
@@ -216,7 +216,7 @@ async def test_withheld_names_are_neither_exported_nor_imported(world, node, off
 
 
 async def test_imported_packages_are_followed_only_after_a_request(world, node):
-    other = await world.start("other", face="hot")
+    other = await world.start("other", serving_mode="hot")
     await output(other, "import", await export(world, node, "full.tar"))
     await request(other, "/repo/packages/oak")
     await walks.follow(world, other)

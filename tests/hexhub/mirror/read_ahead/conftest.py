@@ -17,7 +17,7 @@ async def world(tmp_path):
 @pytest.fixture
 async def node(world):
     """A hub through which a client has installed web 1.0.0."""
-    node = await world.start("hub", face="hot")
+    node = await world.start("hub", serving_mode="hot")
     node.hub.clock.stop()
     await install(node, "web-1.0.0")
     return node

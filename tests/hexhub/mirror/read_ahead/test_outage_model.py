@@ -30,7 +30,7 @@ CASES = [
 class Model:
     def __init__(self, world, seed):
         self.world, self.upstream, self.random = world, world.upstream, random.Random(seed)
-        self.settings = {"face": "hot", "upstream_retry_attempts": "0"}
+        self.settings = {"serving_mode": "hot", "upstream_retry_attempts": "0"}
         self.versions = defaultdict(list)
         self.needs = defaultdict(list)
         self.requested = defaultdict(dict)

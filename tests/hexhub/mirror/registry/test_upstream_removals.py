@@ -27,7 +27,7 @@ from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
 
-FACES = ("", "/repo")
+ROUTE_PREFIXES = ("", "/repo")
 MONTH = timedelta(days=30)
 
 
@@ -67,9 +67,9 @@ async def test_a_removed_release_is_unlisted_and_later_updates_still_apply(
 async def test_a_removed_package_is_404_in_both_registries_and_the_api(staff: Staff) -> None:
     await staff.remove("larch")
     assert await staff.later("/api/packages/larch") == 404
-    for face in FACES:
-        assert await staff.later(f"{face}/packages/larch") == 404
-        assert await staff.later(f"{face}/tarballs/larch-1.0.0.tar") == 200
+    for prefix in ROUTE_PREFIXES:
+        assert await staff.later(f"{prefix}/packages/larch") == 404
+        assert await staff.later(f"{prefix}/tarballs/larch-1.0.0.tar") == 200
 
 
 async def test_a_bulk_removal_is_accepted_without_a_new_release(staff: Staff) -> None:

@@ -10,7 +10,7 @@ from tests.hexhub.mirrors import Pair
 
 
 class Staff:
-    """An upstream with two packages of a month ago, all of it kept by the mirror."""
+    """An upstream with two packages that are a month old, and are fully cached by the mirror."""
 
     def __init__(self, pair: Pair) -> None:
         self.pair = pair
@@ -22,6 +22,6 @@ class Staff:
         await upstream.store.transact(work, OPERATOR, *place, "malware", upstream.now())
 
     async def later(self, path: str) -> int:
-        """The status of a path some minutes later, when all that is kept has to be revalidated."""
+        """Return a path's status some minutes later, when every cached entry needs revalidation."""
         self.pair.hub.clock.ahead += timedelta(minutes=5)
         return (await self.pair.get(path)).status

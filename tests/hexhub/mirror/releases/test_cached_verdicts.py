@@ -257,7 +257,7 @@ async def start_with_readers(world, monkeypatch, **settings):
     (folder / "sitecustomize.py").write_text(READER_CLOCK)
     environment["PYTHONPATH"] = os.pathsep.join([str(folder), environment.get("PYTHONPATH", "")])
     monkeypatch.setattr(supervisor, "_environment", lambda: environment)
-    node = await world.start("hub", face="readers", **settings)
+    node = await world.start("hub", serving_mode="readers", **settings)
     node.hub.clock.moved = set_offset
     return node
 
@@ -287,11 +287,13 @@ async def test_a_cached_response_changes_with_its_verdict(tmp_path, monkeypatch,
             for version in ("1.0.0", VERSION):
                 world.upstream.publish(name, version)
         if topology == "second member":
-            nodes = [await world.start_member(name, face="hot", **closed) for name in ("a", "b")]
+            nodes = [
+                await world.start_member(name, serving_mode="hot", **closed) for name in ("a", "b")
+            ]
         elif topology == "readers":
             nodes = [await start_with_readers(world, monkeypatch, **closed)]
         else:
-            nodes = [await world.start("hub", face="hot", **closed)]
+            nodes = [await world.start("hub", serving_mode="hot", **closed)]
         nodes.append(await world.start("reference", **closed))
         authors = [await node.hub.user("mara") for node in (nodes[0], nodes[-1])]
         for author in authors:

@@ -17,7 +17,7 @@ from aiosmtpd.smtp import SMTP, AuthResult
 
 @dataclass
 class Mailbox:
-    """What a server was given; `answer` is its reply to a mail, `refuse` to a recipient."""
+    """The messages that a server received. `answer` is its reply to one, `refuse` to a recipient."""
 
     messages: list[EmailMessage] = field(default_factory=list)
     recipients: list[list[str]] = field(default_factory=list)
@@ -30,10 +30,10 @@ class Mailbox:
     logins: list[bool] = field(default_factory=list)
     """Whether each login had the right password."""
     secured: list[bool] = field(default_factory=list)
-    """Whether each mail came over TLS."""
+    """Whether each message arrived over TLS."""
     senders: list[str] = field(default_factory=list)
     goodbyes: list[str] = field(default_factory=list)
-    """What those who said QUIT had called themselves."""
+    """The host names of the clients that sent QUIT."""
     taken: asyncio.Event = field(default_factory=asyncio.Event)
 
     def authenticate(self, server: Any, session: Any, envelope: Any, method: str, data: Any) -> Any:

@@ -14,7 +14,7 @@ async def rule(
     requirement: str | None = None,
     value: str | None = None,
 ) -> None:
-    """Switch a rule on."""
+    """Add a rule."""
     hub = pair.hub.hub
     new_rule = release_rules.build_rule(kind, pattern, requirement, value, hub.now())
     await hub.store.transact(release_rules.add, OPERATOR, new_rule)

@@ -15,7 +15,7 @@ async def rule(
     value: str | None = None,
     repository: str = "acme",
 ) -> None:
-    """Switch a rule on."""
+    """Add a rule."""
     new_rule = release_rules.build_rule(
         kind, pattern, requirement, value, hub.hub.now(), repository
     )

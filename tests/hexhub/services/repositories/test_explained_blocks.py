@@ -16,7 +16,7 @@ async def world(tmp_path):
     async with open_world(tmp_path) as world:
         for name in ("web", "lib", "settled"):
             world.upstream.publish(name, "1.0.0")
-        world.node = await world.start("hub", face="hot")
+        world.node = await world.start("hub", serving_mode="hot")
         await install(world.node, "web-1.0.0")
         yield world
 

@@ -21,10 +21,10 @@ from tests.hexhub.services.repositories.mirror_rules import rule
 
 pytestmark = pytest.mark.extended
 
-FACES = ["", "/repo"]
+ROUTE_PREFIXES = ["", "/repo"]
 
 
-@pytest.mark.parametrize("base", FACES)
+@pytest.mark.parametrize("base", ROUTE_PREFIXES)
 @pytest.mark.parametrize("is_cached", [True, False], ids=["kept", "not kept"])
 async def test_every_request_for_a_blocked_release_is_403_and_names_the_rule(
     pair: Pair, base: str, is_cached: bool

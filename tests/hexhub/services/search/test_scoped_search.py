@@ -222,7 +222,7 @@ async def test_every_member_searches_the_docs_that_one_fetched(pair, settings, c
 
 @pytest.mark.release
 async def test_a_reader_process_does_not_repeat_an_earlier_result(settings, tmp_path):
-    async with hubs.running(tmp_path / "readers", face="readers", **settings) as hub:
+    async with hubs.running(tmp_path / "readers", serving_mode="readers", **settings) as hub:
         _, browser = await sign_up(hub, "sam")
         for each, count in ((Browser(hub), 0), (browser, 1), (Browser(hub), 1)):
             assert len(releases_in(await search_page(each, "q=kindling&packages=elm"))) == count

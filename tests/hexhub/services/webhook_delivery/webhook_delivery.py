@@ -19,7 +19,7 @@ SECRET, OTHER = b"first secret of 24 bytes", b"other secret of 24 bytes"
 
 @asynccontextmanager
 async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIterator[WebhookSender]:
-    """The leader at work; `hosts` are allowed although they are not public."""
+    """Run the leader's webhook sender. `hosts` are allowed although they are not public."""
     of = hub.hub
     sender = WebhookSender(
         of.node, of.url, of.keys.sealing_key, of.clock, "HexHub test", hosts=hosts, offline=offline
@@ -31,7 +31,7 @@ async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIter
 async def added(
     hub: TestHub, inbox: Receiver, organization: str = "acme", secret: bytes = SECRET
 ) -> Hook:
-    """A hook that is told of releases."""
+    """Add a webhook for release events."""
     of = hub.hub
 
     def wrap(value: bytes) -> bytes:

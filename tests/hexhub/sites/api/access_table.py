@@ -71,7 +71,7 @@ async def callers(hub: TestHub) -> dict[str, Person]:
 
 
 class Row(NamedTuple):
-    """An endpoint and what each caller gets; `others` is for whoever is not named."""
+    """An endpoint and each caller's expected status. `others` applies to the unnamed callers."""
 
     method: str
     path: str
@@ -82,7 +82,7 @@ class Row(NamedTuple):
 
 BAD_KEYS = {"wrong_key": 401, "revoked_key": 401, "expired_key": 401}
 WEAK = BAD_KEYS | {"fetcher": 401, "unverified": 403}
-"""What a public read answers to those who bring something that is no good."""
+"""The statuses of a public read for callers with an invalid credential."""
 NO_WRITE = WEAK | {"nobody": 401, "reader": 401, "of_package": 401, "of_other_package": 401}
 OAK = "/api/repos/forest/packages/oak"
 PRIVATE_READ = WEAK | {"nobody": 404, "stranger": 404, "maintainer": 404}
@@ -92,8 +92,8 @@ PRIVATE_FETCH = PRIVATE_READ | dict.fromkeys(
 OWNERS_ONLY = {"stranger": 403, "member": 403, "writer": 403, "organization": 403}
 PRIVATE_WRITE = NO_WRITE | {"nobody": 404, "stranger": 404, "maintainer": 404, "member": 404}
 ADMIN_ONLY = PRIVATE_WRITE | {"writer": 404, "organization": 403}
-# Writes are written so that the action itself fails last, with 404 or 422: whoever gets that far
-# was allowed, and nothing changes for the next caller.
+# Each write is built to fail in its last step, with 404 or 422. A caller that gets that far was
+# authorized, and nothing changes for the next caller.
 UNKNOWN = "9.9.9"
 TABLE = [
     Row("GET", "/api", 200, BAD_KEYS),

@@ -15,7 +15,7 @@ CORE = "/api/repos/acme/packages/core/releases/1.1.0"
 
 
 class Approver:
-    """Somebody with a second factor."""
+    """A user with two-factor authentication."""
 
     def __init__(self, hub: TestHub, person: Person, secret: str) -> None:
         self.hub, self.person, self.secret = hub, person, secret
@@ -33,7 +33,7 @@ async def approver(hub: TestHub, name: str, **more: object) -> Approver:
 async def require_approvals(
     hub: TestHub, approvals: int, repository: str = "acme", name: str = ""
 ) -> None:
-    """Have releases approved by so many people."""
+    """Require this many approvals for each release."""
     given = {"approvals": approvals}
     await hub.hub.store.transact(
         publishing_rules.change, OPERATOR, repository, name, given, hub.hub.now()
@@ -47,7 +47,7 @@ async def olaf(hub: TestHub) -> Approver:
 
 @pytest.fixture
 async def mara(hub: TestHub, olaf: Approver, core) -> Person:
-    """She and olaf administer acme, where core 1.0.0 is published and each further release approved."""
+    """mara and olaf administer acme, which has core 1.0.0 and requires approval of new releases."""
     mara = await hub.user("mara", password=PASSWORD)
     await hub.organization("acme", mara, olaf="admin")
     await core.create(mara)
@@ -56,6 +56,6 @@ async def mara(hub: TestHub, olaf: Approver, core) -> Person:
 
 
 async def admin(hub: TestHub, name: str) -> None:
-    """Make somebody an administrator of acme."""
+    """Make a user an administrator of acme."""
     row = Membership(organization="acme", username=name, role="admin")
     await hub.hub.store.transact(lambda tx: tx.put(row))

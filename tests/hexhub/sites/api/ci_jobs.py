@@ -26,7 +26,7 @@ TOKEN = "/api/trusted-publishing/token"
 
 @pytest.fixture
 async def ci(hub, mara):
-    """An issuer that the hub knows, and an organization whose package names its job."""
+    """A registered issuer, and an organization whose package trusts that issuer's job."""
     async with issuing() as issuer:
         await hub.organization("acme", mara)
         await operate(hub, issuers.add, "ci", issuer.url, "github")
@@ -48,7 +48,7 @@ async def operate(hub, change, *arguments):
 
 
 class Job:
-    """A job of CI, which knows nothing but its own token."""
+    """A CI job, whose only credential is its OIDC token."""
 
     def __init__(self, hub, issuer):
         self.hub = hub

@@ -19,7 +19,7 @@ FILE = {"src/a.erl": b"-module(a).\n"}
 
 @pytest.fixture
 async def mara(hub: TestHub) -> Person:
-    """Has published `acorn`, of which 1.0.0 has an advisory, `birch`, and `core` for acme alone."""
+    """The publisher of `acorn` (1.0.0 has an advisory), `birch`, and acme's private `core`."""
     mara = await hub.user("mara")
     await hub.organization("acme", mara)
     for version in ("1.0.0", "1.1.0", "1.2.0", "2.0.0"):

@@ -1,1 +1,1 @@
-"""Tests of the tools for assistants."""
+"""Tests of the MCP tools."""

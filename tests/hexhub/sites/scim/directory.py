@@ -30,13 +30,13 @@ class Directory:
         self.token = TOKEN
 
     async def send_request(self, method, path, value=None):
-        """The answer; a body goes as application/scim+json."""
+        """Send a request, with a body as application/scim+json, and return the response."""
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/scim+json"}
         data = None if value is None else json.dumps(value).encode()
         return await self.hub.nobody.request(method, f"/scim/v2{path}", data=data, headers=headers)
 
     async def add(self, name, external_id, **more):
-        """A new user; its id."""
+        """Create a user, and return its ID."""
         value = {
             "schemas": [USER],
             "userName": f"{name}@acme.example",
@@ -55,7 +55,7 @@ class Directory:
         return await self.send_request("PATCH", path, value)
 
     async def group(self, name, *members, external_id=None):
-        """A new group; its id."""
+        """Create a group, and return its ID."""
         value = {
             "schemas": [GROUP],
             "displayName": name,
@@ -68,7 +68,7 @@ class Directory:
         return created.value["id"]
 
     async def sign_in(self, name, subject, browser=None, query="", **claims):
-        """Somebody signs in at the provider; the browser, and the page that it is led to."""
+        """Sign in at the provider. Returns the browser and the resulting page."""
         self.acme.person = {
             "sub": subject,
             "preferred_username": name,

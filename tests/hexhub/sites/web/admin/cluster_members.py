@@ -19,7 +19,7 @@ from tests.support.clock import ManualClock
 
 @asynccontextmanager
 async def running_member(folder: Path, name: str, nodes: str) -> AsyncIterator[TestHub]:
-    """One of two nodes in this process, with an upstream that nobody can reach."""
+    """One of two nodes in this process, with an unreachable upstream."""
     mine = next(each for each in nodes.split(",") if each.startswith(name))
     environ = {
         "DATA_DIR": str(folder / name / "data"),

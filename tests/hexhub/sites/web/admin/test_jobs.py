@@ -72,10 +72,10 @@ class AdminSite:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def place(
+async def job_site(
     tmp_path_factory: pytest.TempPathFactory, upstream_keys: tuple[Path, Path]
 ) -> AsyncIterator[AdminSite]:
-    folder = tmp_path_factory.mktemp("place")
+    folder = tmp_path_factory.mktemp("job_site")
     async with mirrors.mirroring(
         folder, upstream_keys, hexhub_backup_dir=str(folder / "backups")
     ) as pair:
@@ -89,190 +89,199 @@ async def place(
 
 
 @pytest_asyncio.fixture(loop_scope="module", autouse=True)
-async def _three_cached_packages(place: AdminSite) -> None:
+async def _three_cached_packages(job_site: AdminSite) -> None:
     """Every test begins with three packages of the upstream kept, and the upstream there."""
-    place.pair.between.fault = None
+    job_site.pair.between.fault = None
     for name in ("elm", "fir", "oak"):
-        assert (await place.pair.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
+        assert (await job_site.pair.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
     # Answered from memory while the bytes are on their way to the disk, and the rows after them.
-    await eventually(lambda: place.hub.mirror.cache.under_way == 0)
-    await place.hub.mirror.index.flush()
+    await eventually(lambda: job_site.hub.mirror.cache.under_way == 0)
+    await job_site.hub.mirror.index.flush()
 
 
-async def test_cached_files_are_listed_by_package_and_version(place: AdminSite) -> None:
-    listed = (await place.root.get("/admin/cached-packages")).text
+async def test_cached_files_are_listed_by_package_and_version(job_site: AdminSite) -> None:
+    listed = (await job_site.root.get("/admin/cached-packages")).text
     assert all(f"/admin/cached-packages/{name}" in listed for name in ("elm", "fir", "oak"))
-    found = (await place.root.get("/admin/cached-packages?q=el")).text
+    found = (await job_site.root.get("/admin/cached-packages?q=el")).text
     assert "/admin/cached-packages/elm" in found
     assert "/admin/cached-packages/oak" not in found
-    shown = (await place.root.get("/admin/cached-packages/elm")).text
+    shown = (await job_site.root.get("/admin/cached-packages/elm")).text
     assert "1.0.0" in shown
     assert "packages/elm" in shown
-    assert (await place.root.get("/admin/cached-packages/nothing")).status == 404
+    assert (await job_site.root.get("/admin/cached-packages/nothing")).status == 404
 
 
-async def test_a_background_job_evicts_selected_packages(place: AdminSite) -> None:
-    begun = await place.press("/admin/cached-packages", "/admin/cached-packages/refresh")
+async def test_a_background_job_evicts_selected_packages(job_site: AdminSite) -> None:
+    begun = await job_site.press("/admin/cached-packages", "/admin/cached-packages/refresh")
     assert begun.status == 422  # nothing was ticked
     token = (
-        (await place.root.get("/admin/cached-packages"))
+        (await job_site.root.get("/admin/cached-packages"))
         .form("/admin/cached-packages/refresh")
         .fields["csrf"]
     )
-    sent = await place.root.post(
+    sent = await job_site.root.post(
         "/admin/cached-packages/evict", {"csrf": token, "package:elm": "on", "package:oak": "on"}
     )
-    page = await place.wait_for_job(Page(sent.location, sent.answer))
+    page = await job_site.wait_for_job(Page(sent.location, sent.answer))
     assert "2 of 2 packages" in page.text
-    assert not {path for path in place.kept() if "elm" in path or "oak" in path}
-    assert "tarballs/fir-1.0.0.tar" in place.kept()
-    assert "Remove packages from cache" in (await place.root.get("/admin/jobs")).text
-    assert place.audited("mirror.evict")
+    assert not {path for path in job_site.kept() if "elm" in path or "oak" in path}
+    assert "tarballs/fir-1.0.0.tar" in job_site.kept()
+    assert "Remove packages from cache" in (await job_site.root.get("/admin/jobs")).text
+    assert job_site.audited("mirror.evict")
 
 
-async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: AdminSite) -> None:
-    refreshed = await place.press(
+async def test_a_refresh_job_covers_all_matches_and_reports_failures(job_site: AdminSite) -> None:
+    refreshed = await job_site.press(
         "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="elm"
     )
-    page = await place.wait_for_job(refreshed)
+    page = await job_site.wait_for_job(refreshed)
     assert "1 of 1 package" in page.text
     assert "none changed" in page.text
-    await place.pair.publish("elm", "1.1.0")
-    again = await place.wait_for_job(
-        await place.press(
+    await job_site.pair.publish("elm", "1.1.0")
+    again = await job_site.wait_for_job(
+        await job_site.press(
             "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="elm"
         )
     )
     assert "elm: changed upstream" in again.text
-    await place.press("/admin/upstream", "/admin/upstream", paused="on")
-    failed = await place.wait_for_job(
-        await place.press(
+    await job_site.press("/admin/upstream", "/admin/upstream", paused="on")
+    failed = await job_site.wait_for_job(
+        await job_site.press(
             "/admin/cached-packages", "/admin/cached-packages/refresh", all="on", q="fir"
         )
     )
     assert "1 failure" in failed.text
     assert "the upstream request failed" in failed.text
-    await place.press("/admin/upstream", "/admin/upstream", "paused")
+    await job_site.press("/admin/upstream", "/admin/upstream", "paused")
 
 
-async def test_one_cached_version_is_evicted_immediately(place: AdminSite) -> None:
-    sent = await place.root.send(
+async def test_one_cached_version_is_evicted_immediately(job_site: AdminSite) -> None:
+    sent = await job_site.root.send(
         "/admin/cached-packages/fir", "/admin/cached-packages/fir/forget", version="1.0.0"
     )
     assert sent.status == 303
-    assert "tarballs/fir-1.0.0.tar" not in place.kept()
-    assert "packages/fir" in place.kept()
+    assert "tarballs/fir-1.0.0.tar" not in job_site.kept()
+    assert "packages/fir" in job_site.kept()
 
 
-async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: AdminSite) -> None:
-    published = await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
+async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(job_site: AdminSite) -> None:
+    published = await job_site.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     assert published.status == 422  # the guard: the upstream has it
-    warning = await place.press(
+    warning = await job_site.press(
         "/admin/names", "/admin/names/allow", repository="hexpm", name="oak", wins="own"
     )
-    await place.root.submit(warning, "/admin/names/allow")
+    await job_site.root.submit(warning, "/admin/names/allow")
     assert (
-        await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
+        await job_site.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     ).status == 201
-    assert "shadowed by a local package" in (await place.root.get("/admin/cached-packages")).text
+    assert "shadowed by a local package" in (await job_site.root.get("/admin/cached-packages")).text
     assert (
-        "hexpm/oak is published here" in (await place.root.get("/admin/cached-packages/oak")).text
+        "hexpm/oak is published here"
+        in (await job_site.root.get("/admin/cached-packages/oak")).text
     )
-    taken = await place.press(
+    taken = await job_site.press(
         "/admin/packages/hexpm/oak",
         "/admin/packages/hexpm/oak/remove",
         reason="it was a test",
         confirm="oak",
     )
     assert taken.address == "/admin/packages"
-    assert place.audited("package.remove")
+    assert job_site.audited("package.remove")
 
 
-async def test_the_upstream_test_verifies_signatures(place: AdminSite) -> None:
-    response = await place.press("/admin/upstream", "/admin/upstream/test")
+async def test_the_upstream_test_verifies_signatures(job_site: AdminSite) -> None:
+    response = await job_site.press("/admin/upstream", "/admin/upstream/test")
     assert "3 names, signature verified with SHA256:" in response.text
     assert response.text.count("signature verified with SHA256:") == 2
     assert "valid JSON" in response.text
 
 
 async def test_the_upstream_test_reports_a_wrong_signing_key(
-    place: AdminSite, monkeypatch: pytest.MonkeyPatch
+    job_site: AdminSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(place.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
-    response = await place.press("/admin/upstream", "/admin/upstream/test")
+    monkeypatch.setattr(job_site.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
+    response = await job_site.press("/admin/upstream", "/admin/upstream/test")
     assert "invalid response" in response.text
     assert "signature verified" not in response.text
 
 
-async def test_mirror_settings_apply_immediately_and_are_audited(place: AdminSite) -> None:
-    rejected = await place.press("/admin/upstream", "/admin/upstream", wait="70000", quota="much")
+async def test_mirror_settings_apply_immediately_and_are_audited(job_site: AdminSite) -> None:
+    rejected = await job_site.press(
+        "/admin/upstream", "/admin/upstream", wait="70000", quota="much"
+    )
     assert rejected.status == 422
     assert rejected.text.count('class="wrong"') == 2
     assert 'value="70000"' in rejected.text
-    await place.press("/admin/upstream", "/admin/upstream", paused="on", connections="3")
-    await place.pair.publish("new", "1.0.0")
-    assert (await place.pair.get("/tarballs/new-1.0.0.tar")).status in (502, 503, 504)
-    assert "Paused" in (await place.root.get("/admin/upstream")).text
-    assert "connections 3" in place.audited("mirror.settings")[0].params["said"]
-    await place.press("/admin/upstream", "/admin/upstream", "paused", connections="")
-    place.pair.hub.clock.ahead += 10 * place.pair.hub.minute  # a failure is remembered for a while
-    assert (await place.pair.get("/tarballs/new-1.0.0.tar")).status == 200
+    await job_site.press("/admin/upstream", "/admin/upstream", paused="on", connections="3")
+    await job_site.pair.publish("new", "1.0.0")
+    assert (await job_site.pair.get("/tarballs/new-1.0.0.tar")).status in (502, 503, 504)
+    assert "Paused" in (await job_site.root.get("/admin/upstream")).text
+    assert "connections 3" in job_site.audited("mirror.settings")[0].params["said"]
+    await job_site.press("/admin/upstream", "/admin/upstream", "paused", connections="")
+    job_site.pair.hub.clock.ahead += (
+        10 * job_site.pair.hub.minute
+    )  # a failure is remembered for a while
+    assert (await job_site.pair.get("/tarballs/new-1.0.0.tar")).status == 200
 
 
 async def test_the_storage_test_reports_its_result_and_leaves_no_object(
-    place: AdminSite, monkeypatch: pytest.MonkeyPatch
+    job_site: AdminSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    before = place.pair.hub.traces()
-    tried = await place.press("/admin/storage", "/admin/storage/test")
+    before = job_site.pair.hub.traces()
+    tried = await job_site.press("/admin/storage", "/admin/storage/test")
     assert "Storage test passed" in tried.text
     assert "written" in tried.text
     assert "deleted" in tried.text
-    assert place.pair.hub.traces() == before
+    assert job_site.pair.hub.traces() == before
 
     async def full(spooled: object) -> None:
         raise StorageFull("no space left to store this")
 
-    monkeypatch.setattr(place.hub.storage, "put", full)
-    failed = await place.press("/admin/storage", "/admin/storage/test")
+    monkeypatch.setattr(job_site.hub.storage, "put", full)
+    failed = await job_site.press("/admin/storage", "/admin/storage/test")
     assert "Storage test failed" in failed.text
     assert "no space left" in failed.text
 
 
-async def test_stored_objects_are_counted_in_the_background(place: AdminSite) -> None:
-    page = await place.wait_for_job(await place.press("/admin/storage", "/admin/storage/count"))
-    count = len([path for path in place.pair.hub.traces() if path.startswith("storage/")])
+async def test_stored_objects_are_counted_in_the_background(job_site: AdminSite) -> None:
+    page = await job_site.wait_for_job(
+        await job_site.press("/admin/storage", "/admin/storage/count")
+    )
+    count = len([path for path in job_site.pair.hub.traces() if path.startswith("storage/")])
     assert f"{count} objects" in page.text
 
 
-async def test_a_backup_is_created_listed_verified_and_downloaded(place: AdminSite) -> None:
-    created = await place.wait_for_job(await place.press("/admin/backups", "/admin/backups/new"))
+async def test_a_backup_is_created_listed_verified_and_downloaded(job_site: AdminSite) -> None:
+    created = await job_site.wait_for_job(
+        await job_site.press("/admin/backups", "/admin/backups/new")
+    )
     (file,) = re.findall(r"hexhub-\d{8}T\d{6}Z\.tar\.gz", created.text)
-    path = place.folder / "backups" / file
-    listed = (await place.root.get("/admin/backups")).text
+    path = job_site.folder / "backups" / file
+    listed = (await job_site.root.get("/admin/backups")).text
     assert file in listed
     assert "Retention: 7 backups" in listed
     assert listed.count("badge good") == 1  # what came of it, for all nodes to tell
-    verified = await place.wait_for_job(
-        await place.press("/admin/backups", "/admin/backups/verify", file=file)
+    verified = await job_site.wait_for_job(
+        await job_site.press("/admin/backups", "/admin/backups/verify", file=file)
     )
     assert "Backup verified:" in verified.text
-    given = await place.root.send("/admin/backups", "/admin/backups/download", file=file)
+    given = await job_site.root.send("/admin/backups", "/admin/backups/download", file=file)
     assert given.answer.body == path.read_bytes()
     assert file in given.answer.headers["Content-Disposition"]
-    assert place.audited("backup.download")
+    assert job_site.audited("backup.download")
     for name in ("../data/secret", "hexhub-20200101T000000Z.tar.gz"):
-        refused = await place.root.send("/admin/backups", "/admin/backups/download", file=name)
+        refused = await job_site.root.send("/admin/backups", "/admin/backups/download", file=name)
         assert refused.status == 404
     whole = path.read_bytes()
     path.write_bytes(whole[: len(whole) // 2])
-    cut = await place.wait_for_job(
-        await place.press("/admin/backups", "/admin/backups/verify", file=file)
+    cut = await job_site.wait_for_job(
+        await job_site.press("/admin/backups", "/admin/backups/verify", file=file)
     )
     assert "badge bad" in cut.text
     assert "cannot be read as a backup" in cut.text
 
 
-async def test_a_job_reports_progress_and_can_be_stopped(place: AdminSite) -> None:
+async def test_a_job_reports_progress_and_can_be_stopped(job_site: AdminSite) -> None:
     going, never = asyncio.Event(), asyncio.Event()
 
     async def work(progress: Progress) -> str:
@@ -281,34 +290,34 @@ async def test_a_job_reports_progress_and_can_be_stopped(place: AdminSite) -> No
         await never.wait()
         return "never"
 
-    begin = place.hub.jobs.begin
+    begin = job_site.hub.jobs.begin
     id = await begin(OPERATOR, "mirror.refresh", "everything", work, total=10, unit="package")
     await going.wait()
     with pytest.raises(StateConflict):
         await begin(OPERATOR, "mirror.refresh", "everything", work)
 
     def has_progress() -> bool:
-        with place.hub.store.view() as view:
+        with job_site.hub.store.view() as view:
             return bool(jobs.find(view, id).done == 3)
 
     await eventually(has_progress)
-    page = await place.root.get(f"/admin/jobs/{id}")
+    page = await job_site.root.get(f"/admin/jobs/{id}")
     assert "3 of 10 packages" in page.text
     assert "three are done" in page.text
     assert f'data-live="/admin/jobs/{id}/live"' in page.text
-    live = asyncio.create_task(place.root.get(f"/admin/jobs/{id}/live"))
-    await place.press(f"/admin/jobs/{id}", f"/admin/jobs/{id}/stop")
+    live = asyncio.create_task(job_site.root.get(f"/admin/jobs/{id}/live"))
+    await job_site.press(f"/admin/jobs/{id}", f"/admin/jobs/{id}/stop")
     events = [json.loads(line) for line in re.findall(r"^data: (.*)$", (await live).text, re.M)]
     assert events[0]["share"] == 0.3
     assert events[-1]["ended"] is True
-    page = await place.root.get(f"/admin/jobs/{id}")
+    page = await job_site.root.get(f"/admin/jobs/{id}")
     assert "stopped" in page.text
     assert "data-live" not in page.text
 
 
 @pytest.mark.parametrize("change", [{"disabled": True}, {"admin": False}])
-async def test_a_job_stops_when_its_user_loses_access(place: AdminSite, change) -> None:
-    store, now, finish = place.hub.store, place.hub.now(), asyncio.Event()
+async def test_a_job_stops_when_its_user_loses_access(job_site: AdminSite, change) -> None:
+    store, now, finish = job_site.hub.store, job_site.hub.now(), asyncio.Event()
     user = User(username="leaving", admin=True, created_at=now, updated_at=now)
     await store.transact(lambda tx: tx.put(user))
 
@@ -317,8 +326,8 @@ async def test_a_job_stops_when_its_user_loses_access(place: AdminSite, change) 
         return "finished"
 
     async def start(origin, about, stoppable=True):
-        job = replace(place.hub.jobs.new_job("backup.create", about), stoppable=stoppable)
-        return place.hub.jobs.progress_of((await place.hub.jobs.start(origin, job, work)).id)
+        job = replace(job_site.hub.jobs.new_job("backup.create", about), stoppable=stoppable)
+        return job_site.hub.jobs.progress_of((await job_site.hub.jobs.start(origin, job, work)).id)
 
     origin = Origin(Actor(user=user))
     started = [
@@ -337,18 +346,18 @@ async def test_a_job_stops_when_its_user_loses_access(place: AdminSite, change) 
     assert (stops[-1].by, stops[-1].params["about"]) == ("operator", "stoppable")
 
 
-async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(place: AdminSite) -> None:
-    long_ago = place.hub.now() - 2 * jobs.HEARTBEAT_TIMEOUT
+async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(job_site: AdminSite) -> None:
+    long_ago = job_site.hub.now() - 2 * jobs.HEARTBEAT_TIMEOUT
     row = Job(id="0-gone", kind="backup.create", node="gone", started_at=long_ago, seen_at=long_ago)
-    await place.hub.store.transact(jobs.begin, OPERATOR, row)
-    page = await place.root.get("/admin/jobs/0-gone")
+    await job_site.hub.store.transact(jobs.begin, OPERATOR, row)
+    page = await job_site.root.get("/admin/jobs/0-gone")
     assert "interrupted" in page.text
     assert "gone stopped while running this job" in page.text
-    assert (await place.root.get("/admin/jobs/nothing")).status == 404
+    assert (await job_site.root.get("/admin/jobs/nothing")).status == 404
 
 
-async def test_job_history_is_limited(place: AdminSite) -> None:
-    now = place.hub.now()
+async def test_job_history_is_limited(job_site: AdminSite) -> None:
+    now = job_site.hub.now()
     for number in range(jobs.HISTORY_MAX + 3):
         row = Job(
             id=f"0{number:04d}-old",
@@ -359,12 +368,12 @@ async def test_job_history_is_limited(place: AdminSite) -> None:
             started_at=now,
             seen_at=now,
         )
-        await place.hub.store.transact(jobs.begin, OPERATOR, row)
-    with place.hub.store.view() as view:
+        await job_site.hub.store.transact(jobs.begin, OPERATOR, row)
+    with job_site.hub.store.view() as view:
         assert view.count(Job) == jobs.HISTORY_MAX
 
 
-async def test_a_failed_job_shows_its_error(place: AdminSite) -> None:
+async def test_a_failed_job_shows_its_error(job_site: AdminSite) -> None:
     async def fails(progress: Progress) -> str:
         raise StorageFull("no space left")
 
@@ -372,9 +381,9 @@ async def test_a_failed_job_shows_its_error(place: AdminSite) -> None:
         raise ZeroDivisionError
 
     for work, message in ((fails, "no space left"), (crashes, "An unexpected error")):
-        id = await place.hub.jobs.begin(OPERATOR, "storage.count", message, work)
-        page = await place.wait_for_job(
-            Page(f"/admin/jobs/{id}", (await place.root.get("/")).answer)
+        id = await job_site.hub.jobs.begin(OPERATOR, "storage.count", message, work)
+        page = await job_site.wait_for_job(
+            Page(f"/admin/jobs/{id}", (await job_site.root.get("/")).answer)
         )
         assert message in page.text
         assert "badge bad" in page.text

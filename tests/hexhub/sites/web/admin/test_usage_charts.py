@@ -41,7 +41,7 @@ def stored(hub, table=DailyUsage):
 async def test_each_request_is_counted_once(tmp_path, mode):
     async with (
         hex_upstream.serving() as upstream,
-        hubs.running(tmp_path, face=mode, **upstream.settings(tmp_path)) as hub,
+        hubs.running(tmp_path, serving_mode=mode, **upstream.settings(tmp_path)) as hub,
     ):
         upstream.publish("oak", "1.0.0")
         tarball, states = "/tarballs/oak-1.0.0.tar", Counter()

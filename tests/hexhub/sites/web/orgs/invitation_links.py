@@ -11,7 +11,7 @@ NEW = {"username": "nia", "email": "nia@example.org", "password": PASSWORD}
 
 
 async def link_for(hub: TestHub, role: str = "write", link: str | None = None) -> str:
-    """The path of a new invitation; with `link` it counts as mailed."""
+    """Return the path of a new invitation. With `link`, it counts as emailed."""
     of, token = hub.hub, hub.hub.new_token()
     await of.store.transact(
         invitations.invite,

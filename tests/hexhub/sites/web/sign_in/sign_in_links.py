@@ -7,7 +7,7 @@ from tests.hexhub import hubs
 
 
 async def link_for(hub, name):
-    """What `hexhub user password` prints."""
+    """Return the link that `hexhub user password` prints."""
     call = type("Call", (), {"hub": hub.hub, "now": hub.hub.now()})
     address = await account_emails.password_link(call, hubs.OPERATOR, name)
     return address.removeprefix(hub.hub.url)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 async def visit(browser, acme, address="/login/sso"):
-    """Follow the button to the provider and come back."""
+    """Sign in through the provider, starting from the SSO button."""
     page = await browser.get(address)
     assert page.status == 303, page.text
     assert page.location.startswith(f"{acme.url}/authorize?tenant=acme&")
@@ -12,5 +12,5 @@ async def visit(browser, acme, address="/login/sso"):
 
 
 def callback_path(hub, acme, page):
-    """Where the provider sends a browser that was sent there. The hub calls itself by its setting."""
+    """Return the provider's redirect for a browser. It names the hub by its configured URL."""
     return acme.visit(page.location).removeprefix(hub.hub.url)
