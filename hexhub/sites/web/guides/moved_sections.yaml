@@ -412,6 +412,7 @@ trusted-publishing:
   trusted-publishing-reference: trusted-publishing
   workload-identity-conditions: trusted-publishing#workload-identity-in-hex-26
 upstream-signing:
+  check-the-newest-clients-against-hexpm: contributing/releasing#check-the-newest-clients-against-hexpm
   upstream-signing: upstream-signing
   upstream-signing-reference: upstream-signing
 vendor-repositories:
