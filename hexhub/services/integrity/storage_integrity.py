@@ -71,7 +71,7 @@ class StorageIntegrity:
     ) -> None:
         self._is_offline = is_offline
         self.missing_fill: set[bytes] = set()
-        """Missing objects for `tasks.fill_objects` to replace."""
+        """Missing objects for `object_copying.fill_objects` to replace."""
         self._node = node
         self._storage = storage
         self._backend = backend_of(storage)

@@ -13,7 +13,7 @@ from hexhub.storage.spool import Spool
 
 
 class ReplicaBucketStorage(HybridStorage):
-    """Hybrid storage whose cache is evicted by `tasks.replica_objects`, or holds every object."""
+    """Hybrid storage whose cache is evicted by `replica_objects`, or holds every object."""
 
     def __init__(
         self,

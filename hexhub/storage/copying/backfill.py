@@ -2,7 +2,7 @@
 
 A node compares its tables with its disk at startup, every ten minutes and after a snapshot. Four
 batches of 64 objects run at a time, each with one request and one journal sync. Copies stop at the
-disk reserve. The complete mirror's own files are not part of this backlog; see `tasks.fill_objects`.
+disk reserve. The complete mirror's own files are not part of this backlog; see `fill_objects`.
 """
 
 from __future__ import annotations

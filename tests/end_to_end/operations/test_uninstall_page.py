@@ -18,4 +18,5 @@ def test_uninstalling_leaves_only_the_backups(hub):
 
     hub.run(data)
     assert hub.run(FIND).stdout.split() == ["/var/backups/hexhub"]
+    assert hub.run("find /var/backups/hexhub ! -user root").stdout == ""
     assert hub.run("getent passwd hexhub || getent group hexhub || true").stdout == ""
