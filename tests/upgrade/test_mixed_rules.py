@@ -41,12 +41,13 @@ def test_an_advisory_exemption_waits_for_every_member(tmp_path, release):
         members.wait_until_healthy()
         new, old = members
         upgrade(new, members)
-        assert "every cluster member runs HexHub 0.10.0" in new.try_command(*exempt).text
-        assert old.operator("GET", "/rules") == []
+        if releases.is_before(release, releases.V0_10_0):
+            assert "every cluster member runs HexHub 0.10.0" in new.try_command(*exempt).text
+            assert old.operator("GET", "/rules") == []
 
-        upgrade(old, members)
-        wait_for_migration(members)
-        old.command(*exempt)
+            upgrade(old, members)
+            wait_for_migration(members)
+        new.command(*exempt)
         assert [each["expires_on"] for each in old.operator("GET", "/rules")] == ["2999-01-01"]
     finally:
         members.stop()
