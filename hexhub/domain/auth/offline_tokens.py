@@ -1,8 +1,8 @@
 """Access tokens that a node issues while it cannot write.
 
 Hex 2.4 and later exchange an API key for a token before they fetch a private package. A node
-without a leader cannot store the token's row, so the signed token ID names the key instead. The
-token only reads repositories.
+without a leader or disk space cannot store the token's row, so the signed token ID names the key
+instead. The token only reads repositories.
 
 A revocation cannot update a row that does not exist. Every request therefore checks the key's
 current permissions, and the owner's token generation, which "sign out everywhere" increments.

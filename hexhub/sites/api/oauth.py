@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from aiohttp.web import Response, StreamResponse
 
-from cluster import NoLeader, OutcomeUnknown
+from cluster import DiskFull, DiskReadOnly, NoLeader, OutcomeUnknown
 from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, setup_keys, tokens
 from hexhub.domain.auth.device_codes import Codes
@@ -207,16 +207,19 @@ async def _by_key(call: Call, client: OauthClient) -> IssuedTokens:
     assert owner.key is not None
     rate_limiting.count_exchange(call, owner)
     arguments = (call.hub.new_mint(), client, owner.key.lookup, wanted, call.now)
+    failure: Exception = NoLeader("this token cannot be issued without a leader")
     if not call.unconfirmed:
         try:
             return await call.hub.store.transact(tokens.exchange, *arguments)
+        except (DiskFull, DiskReadOnly) as error:  # downloads must continue
+            failure = error
         except (NoLeader, OutcomeUnknown):  # if the row was stored, no client has its token
             if not auth.use_stale_permissions(call):
                 raise
     with call.hub.store.view() as view:
         issued = tokens.exchange_offline(view, *arguments)
     if issued is None:
-        raise NoLeader("this token cannot be issued without a leader")
+        raise failure
     return issued
 
 

@@ -8,15 +8,18 @@ import json
 import re
 from datetime import timedelta
 from typing import Any
+from unittest.mock import patch
 from urllib.parse import urlencode
 
 import pytest
 
+from cluster import DiskFull, DiskReadOnly, Store
 from hexhub.domain.accounts import permissions, sessions, users
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.crypto.access_token import Claims, TokenKey
 from hexhub.schema import DeviceCode, Membership, OauthClient, Session, Token
+from tests.hexhub import grants
 from tests.hexhub.grants import (
     DEVICE,
     GLEAM,
@@ -686,3 +689,22 @@ async def test_wrong_types_in_a_device_authorization_are_an_oauth_error(hub: Tes
         )
         assert response.status == 200
     assert hub.faults == []
+
+
+@pytest.mark.parametrize("error", [DiskFull, DiskReadOnly])
+async def test_a_key_is_exchanged_for_downloads_while_the_disk_rejects_writes(hub, mara, error):
+    await hub.organization("acme", mara)
+    await mara.publish(package("core"), repository="acme")
+    request = {
+        "grant_type": "client_credentials",
+        "client_id": MIX,
+        "client_secret": mara.authorization,
+    }
+    with patch.object(Store, "_require_room", side_effect=error("no writes")):
+        tokens = await grants.exchange(hub, mara, "repositories")
+        assert (await hub.nobody.post("/api/oauth/token", request | {"scope": "api"})).status == 503
+    client = grants.bearer(hub, "mara", tokens)
+    assert (await client.get("/repos/acme/tarballs/core-1.0.0.tar")).status == 200
+
+    assert (await mara.delete("/api/keys/test")).status in (200, 204)
+    assert (await client.get("/repos/acme/tarballs/core-1.0.0.tar")).status != 200
