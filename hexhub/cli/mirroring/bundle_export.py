@@ -286,6 +286,8 @@ def _section(
     query = upstream_query(upstream)
     list_files = partial(_cached_files, options, query, complete)
     cached = [row for row in list_files() if not row.get("unrequested")]  # the fill renews those
+    if complete:  # a newer list would select installers that the fill has yet to download
+        cached = [row for row in cached if not row["path"].endswith((".csv", ".csv.signed"))]
     evicted = bundle_entries.missing_entries(cached)
     refreshed = _refresh(options, query, sorted(cached + evicted, key=bundle.export_order))
     obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}

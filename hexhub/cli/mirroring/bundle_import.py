@@ -38,6 +38,9 @@ from hexhub.schema import PUBLIC
 
 FACTS_PER_REQUEST = 50
 MISSING = "missing from the export"
+DEFERRED_ADVICE = (
+    "request it on the connected hub, and export again with --resend installs/ or without --since"
+)
 TRUNCATED = "If the file is truncated or damaged, transfer it again"
 
 
@@ -111,6 +114,12 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
             "recent advisories, retirements and removals",
             err=True,
         )
+    has_skipped = transfer and options.request("GET", bundle_batches.ROUTE)["missing"]
+    for row in results:
+        if has_skipped:  # the skipped transfer can have had the removal, and has its own remedy
+            row.pop("repeated", None)
+        elif row["status"] == "deferred":
+            row["why"] += f": {DEFERRED_ADVICE}"
     report_results(results, as_json, unlisted)
     if transfer:
         bundle_batches.report_transfer(options, transfer, as_json=as_json)
@@ -156,9 +165,6 @@ def _import_section(
         sent[path] = send(path)
         if sent[path]["status"] == "had":
             sent[path] = file_result(path, "fetched")
-        elif sent[path]["status"] == "deferred":
-            advice = "request it on the connected hub, and export again with --resend installs/ or without --since"
-            sent[path] = file_result(path, "deferred", f"{sent[path]['why']}: {advice}")
     results = list(sent.values())
     results += _import_facts(options, query, section.facts)
     results += bundle_advisories.import_records(options, query, section.advisories)

@@ -148,7 +148,9 @@ class ImportedMirror:
         """Return an export that has the changes since the last whole transfer, and the gaps."""
         names, newest = self.coverage.failed_packages(), state.newest
         words = ["hexhub", "mirror", "export", f"resend-{newest.id[:8]}.tar"]
-        if state.base is None or (len(names) > RESENT_MAX and not state.missing):
+        is_too_many = len(names) > RESENT_MAX and not state.missing
+        # A later export with the base's name has overwritten the base's index.
+        if state.base is None or state.base.name in state.missing or is_too_many:
             return shlex.join([*words, "--format", str(newest.format)])
         words += ["--since", f"{state.base.name}.index"]
         return shlex.join(words + ["--resend", ",".join(names)] * (0 < len(names) <= RESENT_MAX))

@@ -341,3 +341,48 @@ async def test_a_list_is_replaced_only_with_its_signature_and_builds(world, offl
     assert (await output(offline, "stats"))["transfer"]["missing"] == ["new.tar"]
     assert "deferred" not in await output(offline, "import", str(file))
     assert await served(new) == new
+
+
+async def test_the_removals_of_a_lost_transfer_are_named(world, offline, export):
+    await output(offline, "import", full := await export("full.tar"))
+    world.upstream.remove("ash", "1.1.0")
+    lost = await export("lost.tar", since=full)
+    done = await offline("mirror", "import", await export("next.tar", since=lost))
+    assert (done.code, "tarballs/ash-1.1.0.tar" in done.out) == (10, True)
+
+
+async def test_a_reused_name_leads_to_a_full_export(world, offline, export):
+    await output(offline, "import", file := await export("weekly.tar", "--format", "4"))
+    for version in ("1.2.0", "1.3.0"):  # the first of these transfers is lost
+        world.upstream.publish("ash", version)
+        os.replace(f"{file}.index", last := f"{world.folder}/last.index")
+        os.remove(file)
+        await export("weekly.tar", "--since", last)
+    done = await offline("mirror", "import", file)
+    *_, name, option, value = done.err.split()
+    assert (done.code, option, value) == (10, "--format", "4")
+    await output(offline, "import", await export(name, option, value))
+
+
+async def test_an_export_lists_no_installer_that_the_fill_lacks(world, offline):
+    def release(version):
+        world.upstream.files[f"/installs/1.18.0/hex-{version}-otp-27.ez"] = body = version.encode()
+        rows = world.upstream.files.get("/installs/hex.csv", b"")
+        rows += f"{version},{sha512(body).hexdigest()},1.18.0,27\n".encode()
+        world.upstream.files["/installs/hex.csv"] = rows
+        world.upstream.files["/installs/hex.csv.signed"] = sha256(rows).hexdigest().encode()
+
+    node = await world.start("source", upstream_builds_url=world.upstream.url)
+    await configure(node, complete=True)
+    release("3.0.0")
+    for path in ("/installs/hex.csv", "/installs/hex.csv.signed"):
+        assert (await request(node, path)).status == 200
+    await follow(world, node, hours=2)
+    await follow(world, node)
+    release("3.1.0")
+    await output(node, "export", file := str(world.folder / "first.tar"), "--format", "4")
+    await output(offline, "import", file)
+    rows = (await offline.hub.nobody.get("/installs/hex.csv")).body.decode().splitlines()
+    newest = rows[-1].partition(",")[0]
+    response = await offline.hub.nobody.get(f"/installs/1.18.0/hex-{newest}-otp-27.ez")
+    assert response.status == 200
