@@ -164,7 +164,7 @@ class DiskReserve:
         if room.free + evictable > min(NEARLY_FULL_MAX, self._total // 10):
             return None
         left = byte_counts.size(max(0, self._free - self._size))
-        return f"{self._folder} has space for only {left} more"
+        return f"{self._folder} has space for only {left} more above its reserve"
 
     @asynccontextmanager
     async def _set_aside(self, size: int, purpose: Purpose, written: int) -> AsyncIterator[None]:

@@ -147,7 +147,7 @@ async def test_an_outage_states_what_the_mirror_serves(node):
     await node("doctor")
     as_of = f"{(await status(node)).complete_at:%Y-%m-%d %H:%M} UTC"
     effect = (
-        f"serves all {len(FILES)} files that the upstream listed, and was complete as of {as_of}"
+        f"holds all {len(FILES)} files that the upstream listed, and was complete as of {as_of}"
     )
     page = await (await administrator(node)).get("/admin")
     for text in ((await node("status")).out, page.text):
