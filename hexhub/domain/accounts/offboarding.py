@@ -12,7 +12,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import approvals_eligibility, grant_kinds, orphaned_packages
+from hexhub.domain.accounts import (
+    approvals_eligibility,
+    grant_kinds,
+    job_publishers,
+    orphaned_packages,
+)
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import audit, change_notices, mail_queue
@@ -91,6 +96,7 @@ def offboard(
     memberships must still exist.
     """
     tx.mark_revocation()
+    job_publishers.bind_to_creators(tx, tx.find(Publisher, "grant", f"user:{username}"))
     created: dict[str, list[Entry]] = {}
     for entry in grant_kinds.created_by(tx, username, now, organization):
         created.setdefault(entry.grant.organization, []).append(entry)

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime
 
-import msgspec
-
 from cluster import Transaction, View
 from hexhub.domain.accounts import (
     approvals_eligibility,
+    job_publishers,
     organizations,
     orphaned_packages,
     permissions,
@@ -89,7 +88,7 @@ def put(
     # also for a transfer to a maintainer: a package without a full owner cannot be managed
     if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in retained):
         raise Invalid({"username": "cannot demote the last full owner of a package"})
-    _bind_publishers(tx, package)
+    job_publishers.bind_to_creators(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, others, now) if transfer else None
     if transfer:
         for owner in others:
@@ -182,7 +181,7 @@ def remove(
     others = [other for other in all_of(tx, package) if other.username != username]
     if problem := removal_problem(owner, others):
         raise Invalid({"username": problem})
-    _bind_publishers(tx, package)
+    job_publishers.bind_to_creators(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, [owner], now)
     tx.delete(owner)
     if _depends_on_ownership(tx, owner):
@@ -191,20 +190,6 @@ def remove(
     if tell:
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_removed", owner, now)
-
-
-def _bind_publishers(tx: Transaction, package: Package) -> None:
-    """Store that a full owner's trusted publishers act for that user, before the owners change.
-
-    An administrator's publisher can name another owner until its first job. It would otherwise
-    keep working through that owner after the administrator's removal.
-    """
-    if package.repository != PUBLIC or governing_organization(tx, PUBLIC, package.name):
-        return
-    full = {f"user:{each.username}" for each in all_of(tx, package) if each.level == FULL}
-    for row in list(tx.scan(Publisher, PUBLIC, package.name)):
-        if row.created_by in full - {row.acts_for} and not row.acts_for.startswith("org:"):
-            tx.put(msgspec.structs.replace(row, acts_for=row.created_by))
 
 
 def _depends_on_ownership(view: View, owner: Owner) -> bool:

@@ -314,8 +314,11 @@ def _named_publishers(view: View, name: Name) -> list[PublisherRow]:
 
 
 def _lost_access(view: View, name: Name) -> bool:
-    rows = _named_publishers(view, name)
-    return bool(rows) and all(lost_fetch_access(view, row) for row in rows)
+    """A user's own publisher is not repaired, because that would restore the user's access."""
+    rows = [publishers.with_current_owner(view, row, None) for row in _named_publishers(view, name)]
+    return bool(rows) and all(
+        row.acts_for != row.created_by and lost_fetch_access(view, row) for row in rows
+    )
 
 
 def lost_fetch_access(view: View, row: PublisherRow) -> bool:

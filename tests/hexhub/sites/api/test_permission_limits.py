@@ -94,6 +94,29 @@ async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
     assert state() == repaired
 
 
+@pytest.mark.parametrize("departure", ["suspension", "removal"])
+async def test_applying_again_does_not_restore_a_departed_users_own_publisher(hub, departure):
+    mara, olaf = await hub.user("mara", admin=True), await hub.user("olaf")
+    await hub.organization("acme", mara, olaf="read")
+    await olaf.publish(package("side"))
+    await olaf.put("/api/packages/side/owners/mara", {"level": "full"})
+    job = {"claims": {"repository": "olaf/side"}, "repositories": ["acme"]}
+    added = await olaf.post("/api/packages/side/publishers", job | {"issuer": "github"})
+    assert added.status == 201
+    if departure == "suspension":
+        await operate(hub, suspension.suspend, "olaf")
+    else:
+        assert (await mara.delete("/api/orgs/acme/members/olaf")).status == 204
+
+    assert (
+        await apply(await hub.key("mara", "hub"), {"publishers": {"side": [job]}})
+    ).status == 200
+    with hub.hub.store.view() as view:
+        (row,) = view.scan(Publisher)
+        assert row.acts_for == "user:olaf"
+        assert job_keys.fetch_problem(view, row, "acme", None)
+
+
 async def test_a_write_member_revokes_only_keys_that_they_could_create(hub, mara):
     olaf, keys = await hub.user("olaf"), "/api/orgs/acme/keys"
     await hub.organization("acme", mara, olaf="write")

@@ -123,7 +123,7 @@ async def test_an_administrators_own_publisher_stops_despite_a_co_owner(node, sh
 
 
 @pytest.mark.parametrize("acts_for", ["user:mara", ""], ids=["earlier-release", "before-package"])
-@pytest.mark.parametrize("change", ["removal", "demotion", "transfer"])
+@pytest.mark.parametrize("change", ["removal", "demotion", "transfer", "deletion"])
 async def test_an_administrators_unused_publisher_stops_with_the_ownership(
     node, mara, shared, change, acts_for
 ):
@@ -133,13 +133,16 @@ async def test_an_administrators_unused_publisher_stops_with_the_ownership(
 
     await node.hub.hub.store.transact(attribute_to_zoe)
     owners = "/api/packages/side/owners"
-    if change == "removal":
+    if change == "deletion":
+        assert "still active" not in (await node("user", "suspend", "zoe")).err
+        assert (await node("user", "delete", "zoe", "--yes")).code == 0
+    elif change == "removal":
         response = await mara.delete(f"{owners}/zoe")
     elif change == "demotion":
         response = await mara.put(f"{owners}/zoe", {"level": "maintainer"})
     else:
         response = await mara.put(f"{owners}/mara", {"level": "full", "transfer": True})
-    assert response.status == 204
+    assert change == "deletion" or response.status == 204
     assert "zoe" in (await shared.exchange()).value["message"]
 
 
