@@ -40,6 +40,7 @@ from hexhub.formats.configuration.hub_config_file import (
     Quota,
 )
 from hexhub.schema import (
+    PUBLIC,
     AcceptedAdvisory as AcceptedRow,
     AllowedName,
     AllowedSource,
@@ -317,8 +318,16 @@ def _lost_access(view: View, name: Name) -> bool:
     """A user's own publisher is not repaired, because that would restore the user's access."""
     rows = [publishers.with_current_owner(view, row, None) for row in _named_publishers(view, name)]
     return bool(rows) and all(
-        row.acts_for != row.created_by and lost_fetch_access(view, row) for row in rows
+        lost_fetch_access(view, row) and not _is_creators_own(view, row) for row in rows
     )
+
+
+def _is_creators_own(view: View, row: PublisherRow) -> bool:
+    """Whether a publisher acts for its creator, or for the creator's organization."""
+    user = view.get(User, row.created_by.partition(":")[2])
+    if row.repository == PUBLIC and row.acts_for.startswith("org:") and user and not user.disabled:
+        return view.get(Membership, row.acts_for.removeprefix("org:"), user.username) is not None
+    return row.acts_for == row.created_by
 
 
 def lost_fetch_access(view: View, row: PublisherRow) -> bool:

@@ -150,7 +150,8 @@ class ImportedMirror:
         words = ["hexhub", "mirror", "export", f"resend-{newest.id[:8]}.tar"]
         is_too_many = len(names) > RESENT_MAX and not state.missing
         # A later export with the base's name has overwritten the base's index.
-        if state.base is None or state.base.name in state.missing or is_too_many:
+        later = (*state.missing, newest.name) if state.missing else ()
+        if state.base is None or state.base.name in later or is_too_many:
             return shlex.join([*words, "--format", str(newest.format)])
         words += ["--since", f"{state.base.name}.index"]
         return shlex.join(words + ["--resend", ",".join(names)] * (0 < len(names) <= RESENT_MAX))

@@ -351,13 +351,14 @@ async def test_the_removals_of_a_lost_transfer_are_named(world, offline, export)
     assert (done.code, "tarballs/ash-1.1.0.tar" in done.out) == (10, True)
 
 
-async def test_a_reused_name_leads_to_a_full_export(world, offline, export):
+@pytest.mark.parametrize("lost", ["weekly.tar", "other.tar"])
+async def test_a_reused_name_leads_to_a_full_export(world, offline, export, lost):
     await output(offline, "import", file := await export("weekly.tar", "--format", "4"))
-    for version in ("1.2.0", "1.3.0"):  # the first of these transfers is lost
+    for version, name in (("1.2.0", lost), ("1.3.0", "weekly.tar")):
         world.upstream.publish("ash", version)
         os.replace(f"{file}.index", last := f"{world.folder}/last.index")
         os.remove(file)
-        await export("weekly.tar", "--since", last)
+        file = await export(name, "--since", last)
     done = await offline("mirror", "import", file)
     *_, name, option, value = done.err.split()
     assert (done.code, option, value) == (10, "--format", "4")

@@ -94,7 +94,7 @@ async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
     assert state() == repaired
 
 
-@pytest.mark.parametrize("departure", ["suspension", "removal"])
+@pytest.mark.parametrize("departure", ["suspension", "removal", "own organization"])
 async def test_applying_again_does_not_restore_a_departed_users_own_publisher(hub, departure):
     mara, olaf = await hub.user("mara", admin=True), await hub.user("olaf")
     await hub.organization("acme", mara, olaf="read")
@@ -107,13 +107,16 @@ async def test_applying_again_does_not_restore_a_departed_users_own_publisher(hu
         await operate(hub, suspension.suspend, "olaf")
     else:
         assert (await mara.delete("/api/orgs/acme/members/olaf")).status == 204
+    if departure == "own organization":
+        await hub.organization("grove", olaf)
+        assert (await olaf.put("/api/packages/side/owners/grove", {"transfer": True})).status == 204
 
     assert (
         await apply(await hub.key("mara", "hub"), {"publishers": {"side": [job]}})
     ).status == 200
     with hub.hub.store.view() as view:
         (row,) = view.scan(Publisher)
-        assert row.acts_for == "user:olaf"
+        assert row.created_by == "user:olaf"
         assert job_keys.fetch_problem(view, row, "acme", None)
 
 
