@@ -23,7 +23,9 @@ class SharedClock:
         file = folder / "offset"
         file.write_bytes(bytes(8))
         self._offset_s = _map_offset(file)
+        # This runs before `python -m` adds the working directory, which selects a node's release.
         (folder / "sitecustomize.py").write_text(
+            "import os, sys\nsys.path.insert(0, os.getcwd())\nimport hexhub\ndel sys.path[0]\n"
             f"from {__name__} import install\ninstall({str(file)!r})\n"
         )
         self.settings = {"PYTHONPATH": f"{folder}:{Path(__file__).parents[2]}"}

@@ -18,6 +18,7 @@ def test_members_agree_about_a_block_and_the_upgrade_readmits_nobody(tmp_path):
     try:
         members.wait_until_healthy()
         first, second, old = members
+        assert "HexHub 0.10.0 is running" in old.log_text()
         old.operator("POST", "/users", name="mara", email="mara@example.org")
         key = old.operator("POST", "/keys", user="mara", name="laptop")["secret"]
 
