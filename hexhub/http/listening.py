@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import errno
 import socket
+import struct
+import sys
+from contextlib import suppress
 
 from hexhub.errors import CannotStart
 from hexhub.http.server import HttpServer
 
 BACKLOG = 1024
 ACCEPT_AGAIN_S = 0.5
+SO_ATTACH_FILTER = 26
+DROP_SYN = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, 0xFFFFFFFF))
+"""Classic BPF: load the TCP flags, test SYN, drop the segment, or else pass it."""
 
 
 class SharedSite:
@@ -84,3 +91,17 @@ def bind(host: str, port: int) -> socket.socket:
             problem += ". Stop the program that uses it, or set HEXHUB_PORT to a free port"
         raise CannotStart(problem) from None
     return sock
+
+
+def stop_handshakes(sock: socket.socket) -> None:
+    """Admit no new connection, because closing the socket resets those that it has not accepted.
+
+    A client repeats its SYN, and is then refused. An empty backlog still admits one at a time.
+    """
+    program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *op) for op in DROP_SYN))
+    if sys.platform == "linux":
+        with suppress(OSError):  # a sandbox may not support socket filters
+            header = struct.pack("HP", len(DROP_SYN), ctypes.addressof(program))
+            sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, header)
+            return
+    sock.listen(0)

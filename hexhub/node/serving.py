@@ -22,7 +22,7 @@ from hexhub.actions.cluster_membership import cluster_members
 from hexhub.config import Config, check_listening, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.http.dispatch import Dispatcher
-from hexhub.http.listening import BACKLOG, SharedSite, bind
+from hexhub.http.listening import BACKLOG, SharedSite, bind, stop_handshakes
 from hexhub.http.readers import supervisor
 from hexhub.http.readers.handoff import ReaderContext
 from hexhub.http.readers.messages import ReaderSettings
@@ -221,8 +221,8 @@ def _warn_if_no_quorum(node: Node, log: structlog.typing.FilteringBoundLogger) -
 
 
 async def _accept_backlog(sock: socket.socket) -> None:
-    """Shrink the listen backlog and accept queued connections, which closing would reset."""
-    sock.listen(0)
+    """Stop new connections and accept the queued ones, which closing would reset."""
+    stop_handshakes(sock)
     queue = select.poll()
     queue.register(sock, select.POLLIN)
     for _ in range(POLLS_MAX):
