@@ -37,7 +37,7 @@ START, CONNECT, FETCH, PACKAGE, PUBLISH, DEPENDENCY = (
     text for _, text in page_blocks(README, "## Quick start")
 )
 GUIDE = "operations/install.md"
-(VERIFY,) = blocks(GUIDE, "Verify the installation")
+VERIFY, _ = blocks(GUIDE, "Verify the installation")
 TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
 _, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
 (IN_CHECKOUT,) = set(re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text()))
