@@ -55,7 +55,7 @@ def test_each_event_summary_matches_its_documented_example(kind: str) -> None:
 
 
 def test_the_documented_webhook_payload_matches_a_real_one() -> None:
-    page = (PAGE.parent / "notifications.md").read_text("utf-8")
+    page = (PAGE.parents[1] / "webhooks.md").read_text("utf-8")
     text = page.partition("```json\n")[2].partition("```")[0]
     shown = json.loads(text)
     record = AuditRecord(
