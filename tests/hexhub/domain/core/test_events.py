@@ -103,6 +103,7 @@ NOT_CHANGES = {
     "address_matches.assign": "a suspension through the match has a record",
     "address_matches.record": "a suspension through the match has a record",
     "address_matches.record_batch": "a suspension through the match has a record",
+    "job_publishers.bind_to_creators": "stores the owner that already applies",
     "problem_alerts.close_alert": "a system event",
     "problem_alerts.open_alert": "a system event",
     "sessions.record_round_trip": "like sessions.confirm",
