@@ -75,9 +75,8 @@ def create_client(
     proxy: Callable[[str], str | None] = select_proxy,
 ) -> Client:
     """Return a client. Raises Failed for an invalid CA file, before any request."""
-    from hexhub.runtime.outbound.http_client import (
-        Client,  # deferred, because importing aiohttp is slow
-    )
+    # Deferred, because importing aiohttp is slow.
+    from hexhub.runtime.outbound.http_client import Client
 
     if ca_file is not None:
         tls_context(ca_file)

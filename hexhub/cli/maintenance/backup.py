@@ -232,7 +232,7 @@ def _format_summary(value: dict[str, Any]) -> str:
     content = (
         "tables only (no packages)"
         if value["tables_only"]
-        else f"{pluralize(value['objects'], 'object')}"
+        else pluralize(value["objects"], "object")
     )
     secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
     summary = (

@@ -158,9 +158,8 @@ class Reader:
         if level in ("warning", "error"):
             self.cache_lookup.log = None
         elif self.begin.log_format == "pretty":
-            from hexhub.runtime.telemetry import (
-                logs,  # imported lazily: it would dominate memory use
-            )
+            # Imported lazily, because it would dominate memory use.
+            from hexhub.runtime.telemetry import logs
 
             self.cache_lookup.log = RequestLog(logs.configure("pretty", level, self._open_log()))
         else:
