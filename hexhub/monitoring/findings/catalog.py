@@ -23,7 +23,7 @@ from hexhub.monitoring.findings import (
 from hexhub.monitoring.findings.finding import Finding, unchecked
 
 RETRY = "check the node and its log, then run the checks again"
-HEALTH, CLUSTER = "/health/all", "/cluster"
+HEALTH, CLUSTER, TRANSFER = "/health/all", "/cluster", "/mirror/transfer"
 VENDOR_TESTS = "/upstreams/{name}/test"
 """Stands for the list of this route's responses for all named upstreams."""
 
@@ -171,9 +171,7 @@ SOURCES = (
         Cost.MEMORY,
         Check("read-ahead", mirror.check_read_ahead, is_per_member=True, if_missing=()),
     ),
-    Source(
-        "/mirror/transfer", Cost.MEMORY, Check("transfer", mirror.check_transfer, if_missing=())
-    ),
+    Source(TRANSFER, Cost.MEMORY, Check("transfer", mirror.check_transfer, if_missing=())),
     Source("/mirror/evicted", Cost.TABLES, Check("mirror", mirror.check_prefetches, if_missing=())),
     Source(
         "/sources",

@@ -17,7 +17,15 @@ from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.service_state import Readiness
-from hexhub.monitoring.findings.catalog import CLUSTER, HEALTH, SOURCES, Check, Cost, Source
+from hexhub.monitoring.findings.catalog import (
+    CLUSTER,
+    HEALTH,
+    SOURCES,
+    TRANSFER,
+    Check,
+    Cost,
+    Source,
+)
 from hexhub.monitoring.findings.cluster import PROBES_S
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.monitoring.findings.results import Findings
@@ -90,6 +98,11 @@ class CheckRunner:
         """Run every check and probe on all members. The run continues after `wait_s`."""
         self._is_requested = True
         await asyncio.wait([self._start(FOR_OPERATOR, self._run_for_operator)], timeout=wait_s)
+
+    async def renew_transfer(self) -> None:
+        """Update the stored result of the last transfer, which operators read after an import."""
+        for source in [each for each in self._runs if each.route == TRANSFER]:
+            await self._run(source)
 
     async def measure_readiness(self) -> None:
         """Renew this node's part of the service state. A failure or timeout leaves it unknown."""

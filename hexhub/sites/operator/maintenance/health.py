@@ -49,6 +49,8 @@ async def list_findings(call: Call, *, renew: Query[bool]) -> object:
     hub = call.hub
     if renew:
         await hub.checks.renew(hub.timings.inline_read_s)
+    else:
+        await hub.checks.renew_transfer()
     return {
         "node": hub.node.settings.name,
         "renewing": hub.checks.is_renewing,

@@ -92,6 +92,15 @@ async def test_every_interface_shows_a_gap_and_its_remedy(world, node, offline, 
     assert sorted(audited) == ["full.tar", "second.tar", "third.tar"]
 
 
+async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
+    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await offline("doctor")
+    await output(offline, "evict", "elm")
+    assert "The imported mirror has gaps" in (await offline("status")).out
+    await output(offline, "import", await export("second.tar", "--resend", "elm", since=full))
+    assert "gap" not in (await offline("status")).out
+
+
 async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offline, export):
     await add_rules(node, "deny oak == 1.1.0")
     world.upstream.publish("oak", "1.1.0")
