@@ -51,7 +51,7 @@ def cluster() -> None:
 
 
 @cluster.command("status", target=HUB_WIDE)
-@click.option("--wait", is_flag=True, help="Wait until it is safe to stop or remove a voter.")
+@click.option("--wait", is_flag=True, help="Wait until it is safe to stop a voter.")
 @click.option(
     "--mirror",
     is_flag=True,
