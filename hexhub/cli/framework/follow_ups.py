@@ -10,8 +10,11 @@ import click
 from hexhub.cli.framework.commands import COMMAND_MODULES, find_command
 from hexhub.cli.framework.node import Options
 
-# The first alternative skips quoted arguments, which are user text.
-SUGGESTION = re.compile(r"(?<!\w)'[^'\n]*'|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))")
+SUGGESTION = re.compile(
+    r"(?<!\w)'[^'\n]*'"  # skips quoted arguments, which are user text
+    r"|on the connected hub[^`\n]*[`\n] *hexhub "  # skips a command for the exporting hub
+    r"|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))"
+)
 NODE_COMMANDS = ("cluster drain", "cluster undrain", "compact", "config reload", "storage ")
 
 

@@ -144,7 +144,8 @@ def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:
     if state["missing"] or state.get("gaps"):
         command = state.get("command") or "hexhub mirror export FILE"  # before 0.11.0
         fix = f"on the connected hub, run `{command}`, and import that file"
-        fix = f"import the skipped transfers. Or, {fix}" if state["missing"] else fix
+        if state["missing"]:
+            fix = f"let a running import finish, or import the skipped transfers. Or, {fix}"
         yield Finding("transfer", "note", message, f"{fix}. To list the gaps, run `{listing}`")
     elif state.get("is_comparing"):
         yield unchecked("transfer", "the cache is being compared with the imported lists")

@@ -101,6 +101,17 @@ async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
     assert "gap" not in (await offline("status")).out
 
 
+async def test_the_remedy_does_not_address_the_offline_hub(offline, export):
+    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "evict", "elm")
+    admin = await offline.hub.user("root", admin=True, permissions=("admin",))
+    second, url = await export("second.tar", since=full), offline.hub.url
+    for words in (["mirror", "import", second], ["doctor"]):
+        done = await offline("--hub", url, *words, HEXHUB_API_KEY=admin.authorization)
+        assert "hexhub mirror export resend-" in done.out + done.err
+        assert f"hexhub --hub {url} mirror complete exceptions" in done.out + done.err
+
+
 async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offline, export):
     await add_rules(node, "deny oak == 1.1.0")
     world.upstream.publish("oak", "1.1.0")
