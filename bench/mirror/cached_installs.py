@@ -23,6 +23,7 @@ from bench.mirror.installs import BURST, PAUSE_S, Deployment, Project
 from bench.support import nodes, tables, upstream_files
 from bench.support.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
+from tests.ports import free_port
 from tests.support import generated_upstream, packages
 
 PROJECTS = installs.PROJECTS[:3]
@@ -53,7 +54,7 @@ def serving_with_nginx(folder: Path, files: Mapping[str, bytes]) -> Iterator[Ben
         file = folder / f"repo{path}"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(body)
-    port, config = nodes.free_port(), folder / "nginx.conf"
+    port, config = free_port(), folder / "nginx.conf"
     config.write_text(
         f"daemon off; master_process off; pid {folder}/pid; events {{ worker_connections 2048; }}\n"
         f"http {{ access_log {folder}/access.log; server {{ listen 127.0.0.1:{port}; root {folder};\n"

@@ -34,6 +34,7 @@ from bench.support.upstream_files import VERSION
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.settings import UpstreamSettings
 from tests.end_to_end.support import balancers
+from tests.ports import free_port
 from tests.support import generated_upstream
 from tests.support.chained_upstream import HEADER as FRESHNESS
 from tests.support.generated_upstream import GeneratedUpstream
@@ -196,7 +197,7 @@ class Deployment:
 
 def cluster_settings(count: int) -> list[dict[str, str]]:
     """Return each member's settings for a cluster on loopback."""
-    ports = [nodes.free_port() for _ in range(count)]
+    ports = [free_port() for _ in range(count)]
     shared = {
         "CLUSTERING_ENABLED": "true",
         "CLUSTER_NODES": ",".join(f"n{at}@127.0.0.1:{port}" for at, port in enumerate(ports)),

@@ -31,6 +31,7 @@ from bench.support import nodes
 from bench.support.meter import Cost, Meter
 from hexhub import config, schema as s
 from hexhub.node import app
+from tests.ports import free_port
 from tests.support import aged_hub as aged
 
 SIZES = {"small": aged.SMALL, "large": aged.LARGE}
@@ -137,7 +138,7 @@ def measure_copy(template: Path, size: aged.Size, rows: Sequence[Row]) -> dict[s
 def measure_size(folder: Path, size: aged.Size, wanted: Sequence[Row]) -> dict[str, Result]:
     facts = folder / "facts.json"
     if not facts.exists() or time.time() - facts.stat().st_mtime > REUSE_S:
-        generate(folder, size, f"http://127.0.0.1:{nodes.free_port()}")
+        generate(folder, size, f"http://127.0.0.1:{free_port()}")
     results: dict[str, Result] = {}
     for rows in COPIES:
         if chosen := [row for row in rows if row in wanted]:

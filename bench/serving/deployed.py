@@ -28,6 +28,7 @@ from bench.support import nginx, nodes, services, tables, wrk
 from bench.support.nodes import BenchNode
 from bench.support.wrk import Request
 from tests.hexhub.http import certificates
+from tests.ports import free_port
 from tests.support import packages
 
 NAMES = [f"pkg_{number}" for number in range(200)]
@@ -218,7 +219,7 @@ def uncached(bench: Bench) -> Iterator[Row]:
 
 def tls(bench: Bench) -> Iterator[Row]:
     certificate, key = certificates.write(bench.folder, "localhost")
-    port = nodes.free_port()
+    port = free_port()
     with nodes.node(bench.folder / "node") as plain:
         plain.wait_for("/health/ready")
         publish(plain, plain.key(), NAMES)

@@ -25,6 +25,7 @@ import msgspec
 
 from bench.support import nodes, tables
 from bench.support.nodes import BenchNode
+from tests.ports import free_port
 from tests.support import packages
 
 SIZE = 20_000
@@ -144,7 +145,7 @@ def start(
         member = stack.enter_context(nodes.node(folder / "one", program, WORKERS=str(workers)))
         member.wait_for("/health/ready")
         return [member]
-    ports = [nodes.free_port() for _ in range(count)]
+    ports = [free_port() for _ in range(count)]
     listed = ",".join(f"n{at}@127.0.0.1:{port}" for at, port in enumerate(ports))
     members = [
         stack.enter_context(

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from bench.support import nodes
 from bench.support.nodes import BenchNode
+from tests.ports import free_port
 
 
 def needed() -> None:
@@ -25,7 +26,7 @@ def needed() -> None:
 def serving(folder: Path, server: str, http: str = "") -> Iterator[BenchNode]:
     """Run nginx with these server directives, storing its files in `folder`."""
     folder.mkdir(exist_ok=True)
-    port = nodes.free_port()
+    port = free_port()
     user = "user root;" if os.geteuid() == 0 else ""  # the folder is nobody else's to read
     config = folder / "nginx.conf"
     config.write_text(

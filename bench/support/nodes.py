@@ -13,6 +13,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.ports import free_port
+
 TICKS = os.sysconf("SC_CLK_TCK")
 START_S = 120.0
 SERVE = ("hexhub", "serve")
@@ -112,7 +114,7 @@ class BenchNode:
                 return time.monotonic() - self.started
             except OSError:
                 time.sleep(0.01)
-        sys.exit(f"{self.url}{path} does not answer")
+        sys.exit(f"{self.url}{path} did not return 200; exit code: {self.process.poll()}")
 
     def wait_until_it_listens(self) -> None:
         """Wait until the port accepts connections, for servers with no path to poll."""
@@ -140,13 +142,6 @@ def _cpu_s(pid: int) -> float:
     except OSError:
         return 0.0
     return (int(fields[11]) + int(fields[12])) / TICKS
-
-
-def free_port() -> int:
-    """Return a TCP port that is currently unused."""
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        return int(sock.getsockname()[1])
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from pathlib import Path
 from bench.support import nginx, nodes
 from bench.support.nodes import BenchNode
 from tests.end_to_end.support.minio import Minio
+from tests.ports import free_port
 
 BARE_AIOHTTP = """
 import asyncio, sys, uvloop
@@ -38,12 +39,12 @@ def _serving(port: int, *command: str | Path) -> Iterator[BenchNode]:
 
 def bare_aiohttp() -> AbstractContextManager[BenchNode]:
     """aiohttp with a constant response and no log: the floor for an uncached request."""
-    port = nodes.free_port()
+    port = free_port()
     return _serving(port, sys.executable, "-c", BARE_AIOHTTP, str(port))
 
 
 def _haproxy(folder: Path, backend: BenchNode) -> AbstractContextManager[BenchNode]:
-    port = nodes.free_port()
+    port = free_port()
     config = folder / f"haproxy-{port}.cfg"
     config.write_text(f"""global
   nbthread 1
@@ -67,7 +68,7 @@ def _nginx(folder: Path, backend: BenchNode) -> AbstractContextManager[BenchNode
 
 @contextmanager
 def _traefik(folder: Path, backend: BenchNode) -> Iterator[BenchNode]:
-    port = nodes.free_port()
+    port = free_port()
     config = folder / f"traefik-{port}.yaml"
     routers = {"hub": {"rule": "PathPrefix(`/`)", "service": "hub"}}
     services = {"hub": {"loadBalancer": {"servers": [{"url": backend.url}]}}}
