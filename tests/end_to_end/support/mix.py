@@ -60,6 +60,8 @@ class Mix:
             **programs.FRUGAL_ERLANG,
             "MIX_HOME": mix_home(),
             "HEX_HOME": str(self.hex_home),
+            # mix waits for itself forever if it gets the port of its lock's previous holder.
+            "MIX_OS_CONCURRENCY_LOCK": "0",
             **default_proxy().environment,
             **(variables or {}),
         }
