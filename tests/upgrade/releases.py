@@ -22,6 +22,7 @@ V0_7_0 = "96c7968e582a49795165fbc7b269672f21f4dc5c"
 V0_8_0 = "0ebc0afe0723adfb9a99b48653b4a94343d359c7"
 V0_9_0 = "1659325c3b9e1595634a8a30766c9edd020aaf8a"
 V0_10_0 = "92c983a46a75846203dc9944cb17dfe1db9d608a"
+V0_11_0 = "fabe2ff76bebb56640a27fd9775e0d5df7655951"
 VERSIONS = {
     V0_1_0_INITIAL: "0.1.0",
     V0_1_0: "0.1.0",
@@ -34,6 +35,7 @@ VERSIONS = {
     V0_8_0: "0.8.0",
     V0_9_0: "0.9.0",
     V0_10_0: "0.10.0",
+    V0_11_0: "0.11.0",
 }
 """The version that each release reports, oldest first."""
 SCHEMAS = {
@@ -47,6 +49,7 @@ SCHEMAS = {
     "0.8.0": 7,
     "0.9.0": 8,
     "0.10.0": 9,
+    "0.11.0": 10,
 }
 ALL = tuple(VERSIONS)
 PREVIOUS = ALL[-1]
