@@ -1,3 +1,3 @@
 """HexHub: a private Hex package repository, HexDocs server and caching mirror."""
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"

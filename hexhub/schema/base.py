@@ -8,7 +8,7 @@ import msgspec
 
 from cluster import Schema
 
-schema = Schema(number=10)
+schema = Schema(number=11)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -52,7 +52,7 @@ def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
         client = "client add portal --redirect-uri https://portal.example/back --scope api:read"
         first.command(*client.split())
         upgrade(first, members)
-        waiting = "to schema 10 waits for hub2; until then, a member can be downgraded to 0.3.0"
+        waiting = f"to schema {schema.number} waits for hub2; until then, a member can be downgraded to 0.3.0"
         assert waiting in first.command("cluster", "status")
         findings, actions = report(first)
         assert waiting in findings["schema"]["said"]

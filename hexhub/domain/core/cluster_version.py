@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster import Member, View
+from hexhub import __version__
 from hexhub.domain.core import settings
 from hexhub.errors import MemberTooOld
 from hexhub.formats.packages.version import sort_key
@@ -23,7 +24,18 @@ SCHEMA_OF_RELEASE = {
     "0.9.0": 8,
     "0.10.0": 9,
     "0.11.0": 10,
+    "0.12.0": 11,
 }
+
+
+def is_migrated(view: View) -> bool:
+    """Whether every current and future member runs this release or a later one."""
+    return all_members_run(view, __version__)
+
+
+def require_migrated(view: View, control: str) -> None:
+    """Raise MemberTooOld unless every member enforces a control that this release added."""
+    require(view, __version__, control)
 
 
 def all_members_run(view: View, release: str) -> bool:
