@@ -130,7 +130,8 @@ def check_smtp(config: Config) -> Iterator[Finding]:
     if failed is None:
         yield Finding("mail", "ok", f"{server.host} is reachable")
     else:
-        yield Finding("mail", "bad", f"{server.host}: {failed}", "check HEXHUB_SMTP_URL")
+        action = "smtp_encryption" if "does not offer STARTTLS" in failed else ""
+        yield Finding("mail", "bad", f"{server.host}: {failed}", "check HEXHUB_SMTP_URL", action)
 
 
 async def _try_mail(server: mail_server.MailServer) -> str | None:

@@ -52,6 +52,8 @@ def parse(url: str) -> MailServer:
     start_tls = _boolean_option(options, "tls")
     if secure and start_tls is False:
         raise Malformed("must not combine tls=no with smtps://: use smtp://")
+    if start_tls is None and parts.password and not _is_loopback(parts.hostname):
+        start_tls = True  # or anyone on the path could remove the offer, and read the password
     verify, ca_file = _boolean_option(options, "verify"), options.get("ca") or None
     if ca_file is not None and not ca_file.startswith("/"):
         raise Malformed("must use an absolute path for ca=")

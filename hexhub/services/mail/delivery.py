@@ -18,6 +18,10 @@ NO_SUCH_MAILBOX = frozenset({550, 551, 553})
 ENHANCED = re.compile(r"\b5\.\d{1,3}\.\d{1,3}\b")
 BAD_RECIPIENT_CODES = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"})
 """RFC 3463 status codes for an invalid or disabled recipient address."""
+NO_STARTTLS = (
+    "connection failed: the server does not offer STARTTLS. Enable it there, use smtps://, or to "
+    "send the password and the email unencrypted, add ?tls=no to HEXHUB_SMTP_URL"
+)
 SENDER_ERROR = re.compile(r"relay|sender|rcpthosts|not verified|authenticat", re.I)
 
 
@@ -48,6 +52,8 @@ class Connection:
             await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
             self.is_login_rejected = isinstance(error, aiosmtplib.SMTPAuthenticationError)
+            if "STARTTLS extension not supported" in str(error):
+                return Failure(NO_STARTTLS)
             return Failure(f"connection failed: {_format_error(error)}")
         except asyncio.CancelledError:
             self._client.close()  # a silent server would not respond to QUIT either
