@@ -245,7 +245,7 @@ class Mirror:
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """Return a release's docs archive, fetching and caching it if needed."""
-        await self.names.require_requestable(name)
+        await self.names.require_requestable(name, docs_path(name, version))
         if version in self.facts.get(name).removals:  # a stale proxy may still have its docs
             await self._tarballs.package_with(name, version)
             if (await self.releases.cached(name, version)).state is State.REMOVED:
@@ -254,7 +254,7 @@ class Mirror:
 
     async def document(self, name: str, path: str) -> CacheResult:
         """Return an upstream API response about a package. `path` is relative to the API URL."""
-        await self.names.require_requestable(name)
+        await self.names.require_requestable(name, f"api/{path}")
         return await self.cache.get(f"api/{path}", self.verified.document)
 
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:

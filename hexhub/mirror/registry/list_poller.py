@@ -29,6 +29,7 @@ from hexhub.mirror.signatures import list_agreement
 from hexhub.mirror.signatures.list_agreement import Agreement
 from hexhub.mirror.signatures.signed_lists import SignedLists
 from hexhub.runtime.task_runner import Task, describe
+from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.cache.cache_index import CacheIndex
@@ -82,6 +83,7 @@ class ListPoller:
         self._paused_until: datetime | None = None
         self.is_failing = False
         self._is_idle = False
+        self._is_first_poll = upstream.name == PUBLIC
         self._first_use = asyncio.Event()
         self.requests: dict[str, datetime] = {}
         """When clients requested each entry, by path. `RefreshSchedule` takes them."""
@@ -197,6 +199,9 @@ class ListPoller:
         try:
             if self._is_due():
                 await self._update()
+            elif self._is_first_poll and self._is_idle and self._index.get("names") is None:
+                # The first install would otherwise wait for this list.
+                self._cache.revalidate_soon("names", self._files.listing)
         except HubError as error:
             if isinstance(error, NotFound):
                 self._paused_until = self._now() + NO_LISTS_FOR
@@ -211,6 +216,7 @@ class ListPoller:
             if worked_at := max(filter(None, (self._upstream.valid_at, names_at)), default=None):
                 self.failed_while_working = (worked_at, describe(error))
         finally:
+            self._is_first_poll = False
             self.finished.set()
             self.on_finished()
 

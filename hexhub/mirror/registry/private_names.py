@@ -10,7 +10,7 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Set
 from contextlib import suppress
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 import structlog
@@ -45,6 +45,8 @@ if TYPE_CHECKING:
     from cluster import Change
 
 BATCH_MAX = 200
+ABSENCE_RECHECK = timedelta(seconds=10)
+"""Unknown names revalidate the list at most this often."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
 CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
@@ -73,6 +75,8 @@ class PrivateNames:
         """The packages that an administrator declared this named upstream to have."""
         self.changes = 0
         """Incremented when the source of any name may have changed."""
+        self._absent_at = datetime.fromtimestamp(0, UTC)
+        """When a revalidated list last lacked a requested name."""
         self._hosted: set[str] | None = None
         self._sources = AppliedMemo(store, package_sources.resolve)
         self._unsubscribe = store.subscribe(self._changed)
@@ -114,24 +118,49 @@ class PrivateNames:
         if not PACKAGE_NAME.fullmatch(name) or self.source(name) is not PackageSource.UPSTREAM:
             raise NotFound
 
-    async def require_requestable(self, name: str) -> None:
-        """Raise NotFound unless a package may be requested. Raises the errors of fetching a list.
+    async def require_requestable(self, name: str, path: str | None = None) -> None:
+        """Raise NotFound unless a package, or its file at `path`, may be requested.
 
-        A name that belongs to another repository is sent only if this upstream lists it too. It is
-        not withheld outright, or a vendor could make any public package unavailable.
+        A name that the complete list lacks may be that of an unpublished private package. Without
+        such a list, only the names of other repositories are held back, which raises the errors of
+        fetching the list. Those are not withheld outright, or a vendor could make any public
+        package unavailable.
         """
         self.require_public(name)
-        is_hosted = not self._is_public and name.lower() in self.hosted
-        if not (is_hosted or await self.is_known_elsewhere(name)):
-            return
-        if name in self.declared or self._index.get_any(entry_path(name)) is not None:
+        index = self._index
+        if name in self.declared or index.get_any(entry_path(name)) is not None:
             return
         if self._is_public:
             with self._store.view() as view:
                 if "upstream" in package_sources.claims(view, name).exceptions.values():
                     return
-        if name not in (await self._files.entries("names"))[1]:
+        is_hosted = not self._is_public and name.lower() in self.hosted
+        if is_hosted or await self.is_known_elsewhere(name):
+            if name not in (await self._files.entries("names"))[1]:
+                raise NotFound
+        elif not (path and index.get(path)) and await self._is_absent(name):
             raise NotFound
+
+    async def _is_absent(self, name: str) -> bool:
+        """Whether a current, complete list lacks a name. Concurrent callers share one request."""
+        settings, now = self._upstream.settings, self._now()
+        if settings.offline:
+            return False  # nothing is sent, and the cache explains the miss
+        cached = await self._cached_list()
+        if cached is not None and not cached.proves_absent(name):
+            return False
+        if cached is not None and timedelta() <= now - self._absent_at < ABSENCE_RECHECK:
+            return True
+        try:
+            # A stale list is returned after one wait, and a first one is awaited for two.
+            async with asyncio.timeout(2 * settings.wait_s):
+                copy, entries = await self._files.entries("names", now)
+        except (HubError, TimeoutError):
+            return False
+        if copy.state == "stale" or not entries.proves_absent(name):
+            return False
+        self._absent_at = now
+        return True
 
     def withheld_among(self, names: Iterable[str]) -> set[str]:
         """Return the names that must not be requested from the upstream or served from it."""
