@@ -6,7 +6,7 @@ import os
 import re
 import sys
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 from types import MappingProxyType
@@ -21,6 +21,7 @@ from hexhub.errors import CannotStart
 from hexhub.formats.configuration import digit_groups
 
 DEFAULT = "default"
+CLOSED_UPSTREAM = "default with HEXHUB_UPSTREAM_AUTH_KEY"
 _LONGEST_SHOWN = 80  # characters of a bad value in an error
 
 
@@ -87,9 +88,27 @@ def load(
     config = Config(
         sources=MappingProxyType(origins), files=tuple(files), warnings=tuple(warnings), **known
     )
+    if origins["anonymous_read"] == DEFAULT and _has_closed_upstream(config):
+        # With a source, the other members inherit the value like an explicit one.
+        origins["anonymous_read"] = CLOSED_UPSTREAM
+        config = replace(config, anonymous_read="false", sources=MappingProxyType(origins))
     if check:
         _check(config)
     return config
+
+
+def _has_closed_upstream(config: Config) -> bool:
+    """Whether the upstream needs a credential for its own packages. A proxy of hex.pm has none."""
+    if not config.upstream_enabled or config.upstream_auth_key is None:
+        return False
+    if config.upstream_public_key_file is None:
+        return config.upstream_key_unknown
+    from hexhub.mirror.signatures import verification  # slow to import
+
+    try:
+        return verification.public_key(config.upstream_public_key_file) != verification.hexpm_key()
+    except CannotStart:  # only the service may be able to read the file
+        return True
 
 
 def settings_files(environ: Mapping[str, str], home: Path, directory: Path) -> list[Path]:

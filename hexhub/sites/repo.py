@@ -37,6 +37,10 @@ UPSTREAM_READER = Access("who may fetch from the upstream")
 PRINTED_DOCS_ROUTES = ("/docs/{file}", "/repos/{repository}/docs/{file}")
 """The archive URLs that mix prints after publishing documentation."""
 JAVA_DEFAULT_ACCEPT = "text/html, image/gif, image/jpeg"
+NEEDS_KEY = (
+    "this hub needs an API key for public packages too. Follow its /setup page, or ask an "
+    "administrator to set HEXHUB_ANONYMOUS_READ=true"
+)
 UPSTREAMS = "/upstreams/{repository}"
 
 
@@ -118,6 +122,8 @@ async def _require_fetch(call: Call) -> None:
             else permissions.may_fetch(view, actor, archives.repository(call), _package(call))
         )
     if not allowed:
+        if actor.anonymous and archives.repository(call) == PUBLIC:
+            responses.prepend_message(call, NEEDS_KEY)
         if actor.anonymous and client_workarounds.handles_auth_errors(call.user_agent):
             raise Forbidden(permissions.MISSING)  # a 404 would hide a failed workload identity
         raise NotFound

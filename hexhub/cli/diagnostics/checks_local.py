@@ -14,7 +14,7 @@ from hexhub.cli.common import node_files
 from hexhub.cli.common.local_node import LocalNode
 from hexhub.config import SETTINGS_FILE, Config, check_listening, declared, service_paths
 from hexhub.config.launch import Launch
-from hexhub.config.loading import settings_files_of
+from hexhub.config.loading import CLOSED_UPSTREAM, settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats.text.byte_counts import size
@@ -28,6 +28,15 @@ DISK_WARN = 5 << 30
 DISK_BAD = 64 << 20
 FILES_WARN = 4096
 CERTIFICATE_WARN_DAYS = 21
+
+CLOSED_MIRROR = Finding(
+    "settings",
+    "ok",
+    "reading needs an API key, because the upstream needs one and is not hex.pm",
+    "give each client a key and set HEXHUB_ANONYMOUS_READ=false, or to serve the upstream's "
+    "packages to everyone, set HEXHUB_ANONYMOUS_READ=true, on every voter",
+    "closed_upstream",
+)
 
 
 def now() -> datetime:
@@ -43,6 +52,8 @@ def check_settings(config: Config) -> Iterator[Finding]:
         yield Finding("settings", "bad", str(error), "see docs/reference/configuration.md")
     else:
         yield Finding("settings", "ok", "valid")
+    if config.sources["anonymous_read"] == CLOSED_UPSTREAM:
+        yield CLOSED_MIRROR
     for proxies in config.behind_proxy:
         if proxies.num_addresses > 1 and config.admin_networks:
             problem = f"clients in {proxies} (BEHIND_PROXY) can claim an IP address in HEXHUB_ADMIN_NETWORKS"

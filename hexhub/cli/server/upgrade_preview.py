@@ -16,10 +16,12 @@ import msgspec
 from cluster import ClusterError, Plan, View, plan
 from cluster.offline import view_unchanged
 from hexhub import __version__
+from hexhub.cli.diagnostics.checks_local import CLOSED_MIRROR
 from hexhub.cli.diagnostics.checks_upgrade import release_order
 from hexhub.cli.framework.node import Failed, Options, format_table, show
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
+from hexhub.config.loading import CLOSED_UPSTREAM
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration.rule_names import cite
@@ -68,10 +70,12 @@ def show_preview(options: Options, as_json: bool) -> None:
     # The data does not record the release that last ran, so this is a lower bound.
     installed = max(first, cluster_version.oldest_release(found.schema), key=release_order)
     notes = dict(notes_after(installed))
+    is_closed = config.sources["anonymous_read"] == CLOSED_UPSTREAM
     lines = [
         f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
         f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
         "\n".join(_describe_migration(found)) or "no migration is needed",
+        *([f"{CLOSED_MIRROR.message}: {CLOSED_MIRROR.fix}"] if is_closed else []),
         *_describe_releases(releases),
         *([MEMBER_NOTE] if len(found.members) > 1 else []),
         *(line for each in notes.items() for line in _describe_notes(*each)),
