@@ -575,6 +575,7 @@ class Config:
         "true",
         "Anonymous read access: all public packages, only mirrored packages, or none",
         scope="cluster",
+        shown="true; false with a closed upstream",
         live=True,
     )
     admin_api: bool = _setting(
@@ -691,11 +692,11 @@ class Config:
         bare=False,
         live=True,
     )
-    oidc_missing_groups: Literal["keep", "none"] = _setting(
-        v.Choice("keep", "none"),
-        "keep",
+    oidc_missing_groups: Literal["auto", "keep", "none"] = _setting(
+        v.Choice("auto", "keep", "none"),
+        "auto",
         "If the groups claim is missing, keep the user's group roles or treat it as no groups. "
-        "Use none for Keycloak and Entra ID",
+        "auto means no groups once the provider has sent the claim",
         scope="cluster",
         bare=False,
         live=True,

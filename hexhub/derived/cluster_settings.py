@@ -11,10 +11,12 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Protocol
 
+import msgspec
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
 from hexhub.clock import Clock
+from hexhub.domain.core import cluster_version
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import member_settings, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
@@ -28,6 +30,7 @@ INTERVAL_S = 1.0
 FILES_INTERVAL_S = 10.0
 PUBLISH_WAIT_S = 3.0
 STARTUP_POLL_S = 0.05
+CHANGED_DEFAULT = "HEXHUB_OIDC_MISSING_GROUPS"
 FIRST_SCHEMA = SCHEMA_OF_RELEASE[member_settings.RELEASE]
 
 
@@ -89,10 +92,23 @@ class ClusterSettings:
             if name in members and (is_migrated or not 0 < members[name].schema < FIRST_SCHEMA)
         }
         return Published(
-            rows=rows | {self.member: self._local.row},
+            rows=rows | {self.member: self._own_row()},
             voters=frozenset(name for name, each in members.items() if not each.replica),
             inherits=is_migrated,
         )
+
+    def _own_row(self) -> MemberSettings:
+        """Until the migration, omit a new default, which older members would report as a conflict."""
+        row = self._local.row
+        with self._node.store.view() as view:
+            if cluster_version.is_migrated(view):
+                return row
+        values = {
+            name: each
+            for name, each in row.values.items()
+            if each.explicit or name != CHANGED_DEFAULT
+        }
+        return msgspec.structs.replace(row, values=values)
 
     def differences(self) -> list[setting_differences.Difference]:
         """Compare the members. An unreachable replica is omitted: it may have been scaled down."""
@@ -160,9 +176,10 @@ class ClusterSettings:
                 await local.read_files()
             # Only the leader is certain to know a member that has just joined.
             departed = self._stored.keys() - self.members().keys() if node.leading else set()
-            is_due = departed or self._stored.get(self.member) != local.row
+            row = self._own_row()
+            is_due = departed or self._stored.get(self.member) != row
             if is_due and node.clustered and membership.is_member(node) and node.status().quorum:
-                await node.store.transact(member_settings.publish, local.row, departed)
+                await node.store.transact(member_settings.publish, row, departed)
 
     def _are_files_due(self) -> bool:
         if self._files_read_at is None:

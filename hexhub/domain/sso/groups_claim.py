@@ -1,6 +1,7 @@
 """Reads a user's groups from OpenID Connect claims.
 
-A missing claim is not an empty list: Entra ID omits it for users in more than 200 groups.
+Many providers omit the claim for a user without groups, but Entra ID also does for a user in more
+than 200. `missing_groups.py` decides what an unexplained absence means.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ class Groups:
 
     names: tuple[str, ...] | None
     why: str = ""
+    is_missing: bool = False
+    """Whether the provider responded without the claim, and gave no reason."""
 
 
 UNKNOWN = Groups(None)
@@ -47,11 +50,10 @@ def _value(claims: Claims, claim: str) -> object:
     return _value(inner, rest) if dot and isinstance(inner, dict) else None
 
 
-def interpret_missing(claims: Claims, claim: str, *, answered: bool, means_none: bool) -> Groups:
+def interpret_missing(claims: Claims, claim: str, *, answered: bool) -> Groups:
     """Interpret a groups claim that neither the token nor the userinfo endpoint provided.
 
-    `answered`: the endpoint responded. `means_none`: the provider omits the claim for users without
-    groups.
+    `answered`: the endpoint responded.
     """
     elsewhere = claims.get("_claim_names")
     if claims.get("hasgroups") in (True, "true") or (
@@ -67,11 +69,9 @@ def interpret_missing(claims: Claims, claim: str, *, answered: bool, means_none:
             None,
             f"the token has no claim {claim}, and the provider's userinfo endpoint is unavailable",
         )
-    if means_none:
-        return Groups(())
     return Groups(
         None,
         f"the provider sends no claim {claim}: add it at the provider, or set the correct name "
-        "in HEXHUB_OIDC_GROUPS_CLAIM; if it is omitted for users without groups, set "
-        "HEXHUB_OIDC_MISSING_GROUPS=none",
+        "in HEXHUB_OIDC_GROUPS_CLAIM",
+        is_missing=True,
     )

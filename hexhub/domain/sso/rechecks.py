@@ -12,14 +12,15 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import sessions, sso_confirmation, suspension
+from hexhub.domain.accounts import sessions, sso_confirmation, suspension, users
 from hexhub.domain.core import encryption, mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations import copied_hubs
 from hexhub.domain.sso import blocks
-from hexhub.schema import Identity, RecheckFailure
+from hexhub.schema import Identity, RecheckFailure, User
 
+NO_CLAIM = "the provider omitted the groups claim"
 RETRY_AFTER = timedelta(minutes=5)
 UNCONFIRMED_MAX = timedelta(days=1)
 ISOLATED_FAILURES_MIN = 3
@@ -148,21 +149,36 @@ def reject_token(
 
 
 def exclude(
-    tx: Transaction, checked: Identity, provider: str, grace: timedelta, now: datetime
+    tx: Transaction,
+    checked: Identity,
+    provider: str,
+    grace: timedelta,
+    now: datetime,
+    *,
+    lacks_claim: bool = False,
 ) -> None:
     """Start the grace period (`lapse`) of a user who is outside the required group.
 
     Without `grace`, also suspends the account immediately.
     """
+    is_new = (row := _unchanged(tx, checked)) is not None and row.lapsed_at is None
     lapse(tx, checked, provider, grace, now)
+    if lacks_claim and is_new and (row := _unchanged(tx, checked)):
+        tx.put(replace(row, failure=RecheckFailure(at=now, cause=NO_CLAIM)))
     if not grace:
         suspend(tx, checked, now)
+
+
+def is_spared(view: View, row: Identity) -> bool:
+    """Whether a missing claim would suspend the last administrator."""
+    user = view.get(User, row.username) if row.failure and row.failure.cause == NO_CLAIM else None
+    return user is not None and users.is_last_administrator(view, user)
 
 
 def suspend(tx: Transaction, checked: Identity, now: datetime) -> None:
     """Suspend the account of a lapsed identity."""
     row = _unchanged(tx, checked)
-    if row is not None and row.lapsed_at is not None:
+    if row is not None and row.lapsed_at is not None and not is_spared(tx, row):
         suspension.add(tx, OPERATOR, row.username, PROVIDER, now)
 
 

@@ -299,7 +299,7 @@ def provider_settings(config: Config) -> ProviderSettings | None:
         groups_claim=config.oidc_groups_claim,
         scim_claim=config.oidc_scim_claim,
         required_group=config.oidc_required_group,
-        missing_means_none=config.oidc_missing_groups == "none",
+        missing_groups=config.oidc_missing_groups,
     )
 
 

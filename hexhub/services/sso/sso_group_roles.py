@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import address_matches
 from hexhub.domain.core import cluster_version
-from hexhub.domain.sso import group_roles, issuer_moves, providers, scim
+from hexhub.domain.sso import group_roles, identities, issuer_moves, missing_groups, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.runtime.task_runner import Task
@@ -19,7 +20,7 @@ from hexhub.services.limits.sso_failures import Failures
 
 if TYPE_CHECKING:
     from cluster import Store
-    from hexhub.services.oidc.sso_client import Provider
+    from hexhub.services.oidc.sso_client import Provider, ProviderSettings, ProviderUser
 
 EVERY_S = 600.0
 FIRST_RUN_S = 10.0
@@ -60,6 +61,28 @@ async def apply_to_each(
             now += NEXT
         await asyncio.sleep(0)
     return full
+
+
+async def resolve_missing_groups(
+    store: Store,
+    settings: ProviderSettings,
+    person: ProviderUser,
+    now: datetime,
+    *,
+    is_refresh: bool,
+) -> ProviderUser:
+    """Record that the provider sends the groups claim, or decide what its absence means."""
+    sighting = missing_groups.Sighting(settings.issuer, settings.groups_claim, is_refresh)
+    with store.view() as view:
+        if person.groups.is_missing:
+            identity = identities.find(view, person.issuer, person.subject)
+            username, mode = identity.username if identity else None, settings.missing_groups
+            groups = missing_groups.resolve(view, mode, sighting, username, person.groups, now)
+            return replace(person, groups=groups)
+        is_new = person.groups.names is not None and not missing_groups.is_recorded(view, sighting)
+    if is_new:
+        await store.transact(missing_groups.record, sighting)
+    return person
 
 
 async def apply_sso_groups(
@@ -131,8 +154,8 @@ def _batches(names: Iterable[str], length: Callable[[str], int] = len) -> Iterat
 async def register_issuers(store: Store, issuer: str) -> None:
     """Record the issuer URLs of the accounts that a release before 0.5.0 has matched."""
     used: set[str] = set()
-    async for identities in table_scans.rows(store, Identity, pause_s=0):
-        used.update(row.issuer for row in identities)
+    async for linked in table_scans.rows(store, Identity, pause_s=0):
+        used.update(row.issuer for row in linked)
     async for users in table_scans.rows(store, ScimUser, pause_s=0):
         with store.view() as view:
             if issuer in used or any(scim.account_of(view, issuer, row) for row in users):

@@ -144,6 +144,9 @@ async def _check_user(
     with store.view() as view:
         ask_groups = group_roles.in_use(view)
     person = await provider.confirm(renewed, row.subject, ask_groups=ask_groups)
+    person = await sso_group_roles.resolve_missing_groups(
+        store, settings, person, now, is_refresh=True
+    )
 
     def confirm(tx: Transaction) -> bool:
         current = rechecks.confirm(tx, row, now)
@@ -164,22 +167,26 @@ async def _check_user(
     if person.groups.names is not None and not settings.allows_groups(Groups(claimed), scim_groups):
         event = "user is not in the required group"
         provider.failures.record(NOT_IN_GROUP, now, row.username, event=event)
-        await exclude(store, settings, row, now)
+        await exclude(store, settings, row, person.groups, now)
     await sso_group_roles.apply_sso_groups(
         store, provider.failures, row.username, person.groups, now
     )
 
 
-async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: datetime) -> None:
+async def exclude(
+    store: Store, settings: ProviderSettings, row: Identity, groups: Groups, now: datetime
+) -> None:
     """Suspend a user outside the required group. Call before the user's groups are updated.
 
     A former member is suspended immediately. Other users get the grace period, because a new or
-    misspelled setting would otherwise suspend everyone.
+    misspelled setting, or a deleted mapper, would otherwise suspend everyone.
     """
     with store.view() as view:
         was_member = settings.required_group in group_roles.groups_of_user(view, row.username)
-    grace = timedelta() if was_member else settings.grace
-    await store.transact(rechecks.exclude, row, settings.name, grace, now)
+    grace = timedelta() if was_member and not groups.is_missing else settings.grace
+    await store.transact(
+        rechecks.exclude, row, settings.name, grace, now, lacks_claim=groups.is_missing
+    )
 
 
 async def exclude_removed_members(
@@ -209,7 +216,8 @@ async def suspend_overdue(
     async for row in _identities(store, settings.issuer):
         responding = responding or now in (row.checked_at, row.lapsed_at)
         if rechecks.is_overdue(row, settings.grace, now):
-            overdue.append(row)
+            with store.view() as view:
+                overdue += [] if rechecks.is_spared(view, row) else [row]
     if overdue and not responding:
         with watch() as suspect:
             try:

@@ -204,7 +204,6 @@ class Provider:
             settings.groups_claim,
             # If a refresh yields neither an ID token nor userinfo, the groups are unknown.
             answered=more is not None and bool(claims or more),
-            means_none=settings.missing_means_none,
         )
 
     def _clock_skew_error(self, error: TokenTimeError) -> SignInError:

@@ -51,8 +51,8 @@ class ProviderSettings:
     """Whether this node has no group of its own, and the voters require different ones."""
     scim_claim: str = "sub"
     """The claim that matches a user to their SCIM record."""
-    missing_means_none: bool = False
-    """Whether the provider omits the groups claim for users without groups."""
+    missing_groups: str = "auto"
+    """What a missing groups claim means: `auto`, `keep` or `none`."""
 
     def allows_groups(self, groups: Groups, known: Collection[str] = ()) -> bool:
         """Whether the groups satisfy `required_group`. `known` are the groups from SCIM."""

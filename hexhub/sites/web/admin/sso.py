@@ -14,7 +14,7 @@ from cluster import View
 from hexhub.actions.accounts import sso_requirement, sso_status
 from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
-from hexhub.domain.sso import group_roles, groups_claim, identities, requirement, scim
+from hexhub.domain.sso import group_roles, identities, requirement, scim
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
@@ -86,7 +86,11 @@ def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
 
 def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, str, str], ...]:
     """Return (label, value, environment variable) for each setting."""
-    missing = "treat as no groups" if settings.missing_means_none else "keep existing roles"
+    missing = {
+        "auto": "treat as no groups, once the provider has sent the claim",
+        "keep": "keep existing roles",
+        "none": "treat as no groups",
+    }[settings.missing_groups]
     recheck = f"every {_format_duration(settings.recheck)}" if settings.recheck else "never"
     return (
         ("Name", settings.name, "HEXHUB_OIDC_NAME"),
@@ -229,16 +233,9 @@ def _preview_sign_in(view: View, call: Call, result: SignInResult) -> SignInPrev
         rights=rights,
         others=tuple(sorted(names - giving)),
         unknown=person.groups.why if person.groups.names is None else "",
-        without_claim=person.groups.names == () and _lacks_claim(settings, result),
+        without_claim=person.groups.names == () and person.groups.is_missing,
         asks_again=at is not None and call.now - at < timedelta(minutes=10),
         is_watched=person.refresh_token is not None,
-    )
-
-
-def _lacks_claim(settings: ProviderSettings | None, result: SignInResult) -> bool:
-    claim = settings.groups_claim if settings else ""
-    return all(
-        groups_claim.read(found or {}, claim) is None for found in (result.token, result.userinfo)
     )
 
 

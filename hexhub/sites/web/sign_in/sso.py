@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hmac
+from dataclasses import replace
 
 from aiohttp.web import Response, StreamResponse
 
@@ -116,7 +117,10 @@ async def _handle_callback(call: Call) -> StreamResponse:
         message = f"{name} returned an invalid ID token: {error}."
         return _reject(call, pending, message, str(error), 401)
     await store_refresh_token(call, result.person)  # also for a test or a refused sign-in
-    return await _authorize(call, pending, result)
+    person = await sso_group_roles.resolve_missing_groups(
+        call.hub.store, require_provider(call), result.person, call.now, is_refresh=False
+    )
+    return await _authorize(call, pending, replace(result, person=person))
 
 
 async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -> StreamResponse:
@@ -209,7 +213,7 @@ async def _reject_missing_group(
         cause = f"cannot check HEXHUB_OIDC_REQUIRED_GROUP: {person.groups.why}"
         return _reject(call, pending, message, cause, 403, username=username)
     if identity is not None:
-        await sso_rechecks.exclude(hub.store, settings, identity, call.now)
+        await sso_rechecks.exclude(hub.store, settings, identity, person.groups, call.now)
         await sso_group_roles.apply_sso_groups(
             hub.store, hub.auth.sso.failures, username, person.groups, call.now
         )
