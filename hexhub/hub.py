@@ -7,7 +7,7 @@ import secrets
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
@@ -335,7 +335,8 @@ class Hub:
     @property
     def anonymous(self) -> anonymous_access.AnonymousAccess:
         """The read access of callers without credentials."""
-        return anonymous_access.BY_SETTING[self.access_settings.anonymous_read]
+        access = anonymous_access.BY_SETTING[self.access_settings.anonymous_read]
+        return replace(access, reads_addresses=True) if self.test_mode else access
 
     @property
     def admission_settings(self) -> admission.Settings:

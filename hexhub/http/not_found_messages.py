@@ -71,10 +71,10 @@ def _account_exists(view: View, call: Call, who: str) -> bool:
     if view.get(Organization, who) is not None:
         return True
     try:
-        user = users.find_public(view, who)
+        users.find_public(view, who)
     except NotFound:
         return False
-    return "@" not in who or viewers.may_see_address(view, call.viewer, user.username)
+    return "@" not in who or viewers.may_see_addresses(call.viewer)
 
 
 def _truncate(text: str) -> str:

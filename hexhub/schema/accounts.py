@@ -41,8 +41,6 @@ class User(Record, kw_only=True):
     """The email templates that the user unsubscribed from."""
     token_generation: int = 0
     """Incremented to revoke the tokens that have no row (domain/auth/offline_tokens.py)."""
-    has_used_sso: bool = False
-    """Outlasts the SSO link. Releases before 0.10.0 neither set nor retain it."""
     created_at: datetime
     updated_at: datetime
 

@@ -15,6 +15,8 @@ class AnonymousAccess:
     """Public packages hosted on this hub, with their docs, the API and user profiles."""
     reads_mirror: bool
     """Mirrored packages and sources. Without this, every page requires sign-in."""
+    reads_addresses: bool = False
+    """Users' email addresses. Only for Hex's own suite, which expects a publisher's address."""
 
     def reads(self, repository: str) -> bool:
         """Whether the packages hosted in a repository are readable."""

@@ -27,12 +27,10 @@ from hexhub.schema import (
     Email,
     FormerUser,
     GroupRole,
-    Identity,
     Link,
     Membership,
     Organization,
     Owner,
-    ScimAccount,
     SsoExemption,
     User,
 )
@@ -63,12 +61,6 @@ def find_public(view: View, name_or_address: str) -> User:
     if user is None or user.public_address != name_or_address.lower():
         raise NotFound
     return user
-
-
-def has_directory_address(view: View, user: User) -> bool:
-    """Whether SSO or SCIM may have assigned the address."""
-    links = (view.find(table, "user", user.username) for table in (Identity, ScimAccount))
-    return user.has_used_sso or any(map(any, links))
 
 
 def organizations(view: View, username: str) -> list[Membership]:

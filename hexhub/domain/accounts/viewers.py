@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster import View
-from hexhub.domain.accounts import anonymous_access, permissions, users
+from hexhub.domain.accounts import anonymous_access, permissions
 from hexhub.domain.accounts.anonymous_access import AnonymousAccess
 from hexhub.domain.core.actors import NOBODY, Actor
-from hexhub.schema import PUBLIC, Membership, User
+from hexhub.schema import PUBLIC, Membership
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,10 +29,9 @@ def authenticated(actor: Actor) -> Viewer:
     return Viewer(actor, anonymous_access.CLOSED)
 
 
-def may_see_address(view: View, viewer: Viewer, username: str) -> bool:
-    """Whether a user's public email address is visible. A directory's address needs a sign-in."""
-    user = view.get(User, username) if viewer.actor.anonymous else None
-    return user is None or not users.has_directory_address(view, user)
+def may_see_addresses(viewer: Viewer) -> bool:
+    """Whether the viewer may read users' public email addresses, and look users up by them."""
+    return not viewer.actor.anonymous or viewer.anonymous.reads_addresses
 
 
 def may_see(view: View, viewer: Viewer, repository: str, package: str | None) -> bool:

@@ -97,16 +97,11 @@ def link(
     )
     tx.put(row)
     blocks.end(tx, username)
-    _mark_sso_use(tx, username)
     providers.register(tx, issuer)
     if pending := tx.get(PendingSignUp, row.id):
         tx.delete(pending)
     _audit(tx, origin, "identity.link", row, now)
     return row
-
-
-def _mark_sso_use(tx: Transaction, username: str) -> None:
-    tx.put(msgspec.structs.replace(users.find(tx, username), has_used_sso=True))
 
 
 def unlink_own(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
@@ -128,7 +123,6 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
         raise NotFound(f"{username} is not linked to a provider")
     tx.delete(row)
     blocks.begin(tx, username, now)
-    _mark_sso_use(tx, username)
     uses_scim = next(tx.scan(ScimUser), None) is not None
     for account in list(tx.find(ScimAccount, "user", username)):
         if uses_scim or account.suspended_at is not None:

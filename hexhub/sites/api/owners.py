@@ -42,7 +42,7 @@ async def show(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         who = _resolve_owner(view, call.path["who"])
         owner = owners.find(view, call.viewer, repository(call), call.path["name"], who)
-        if "@" in who and not viewers.may_see_address(view, call.viewer, owner.username):
+        if "@" in who and not viewers.may_see_addresses(call.viewer):
             raise NotFound
         value = render.owner_full(call.hub, view, call.viewer, owner)
     return responses.resource(call, value)

@@ -58,9 +58,9 @@ def user_full(hub: Hub, user: User) -> Object:
     return value
 
 
-def for_viewer(view: View, viewer: Viewer, user: Object) -> Object:
+def for_viewer(viewer: Viewer, user: Object) -> Object:
     """Omit a rendered user's email address if it is hidden. Anonymous routes must call this."""
-    is_visible = viewers.may_see_address(view, viewer, str(user["username"]))
+    is_visible = viewers.may_see_addresses(viewer)
     return user if is_visible else {key: each for key, each in user.items() if key != "email"}
 
 
@@ -131,7 +131,7 @@ def owner_full(hub: Hub, view: View, viewer: Viewer, owner: Owner) -> Object:
     """Render a package owner, which is a user or an organization, with its level."""
     user = view.get(User, owner.username)
     if user is not None:
-        return for_viewer(view, viewer, user_full(hub, user)) | {"level": owner.level}
+        return for_viewer(viewer, user_full(hub, user)) | {"level": owner.level}
     return organization_user(hub, organizations.find(view, owner.username)) | {"level": owner.level}
 
 
@@ -178,7 +178,7 @@ def package_show(hub: Hub, view: View, viewer: Viewer, package: Package, today: 
     app = latest.app if latest else None
     return _package(hub, view, package, releases, today, app=app) | {
         "owners": [
-            for_viewer(view, viewer, _who_minimal(hub, view, owner.username))
+            for_viewer(viewer, _who_minimal(hub, view, owner.username))
             for owner in owners.all_of(view, package)
         ],
         "security_advisories": [
@@ -269,7 +269,7 @@ def release_show(hub: Hub, view: View, viewer: Viewer, release: Release, counted
     build_provenance = release.provenance
     value = release_published(hub, view, release)
     if isinstance(publisher := value["publisher"], dict):
-        value["publisher"] = for_viewer(view, viewer, publisher)
+        value["publisher"] = for_viewer(viewer, publisher)
     return value | {
         "provenance": provenance.serialize(build_provenance) if build_provenance else None,
         "downloads": counted,

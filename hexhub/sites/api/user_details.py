@@ -27,8 +27,7 @@ async def with_packages(call: Call, user: User) -> Object:
     packages = await time_slices.gather(
         render.owned_package(hub, owner) for some in (public, private) for owner in some
     )
-    with hub.store.view() as view:
-        profile = render.for_viewer(view, call.viewer, render.user_full(hub, user))
+    profile = render.for_viewer(call.viewer, render.user_full(hub, user))
     return profile | {
         "owned_packages": {str(each["name"]): each["url"] for each in packages},
         "packages": packages,

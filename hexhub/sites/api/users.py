@@ -108,7 +108,7 @@ async def _show(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         organization = view.get(Organization, who)
         user = None if organization else users.find_public(view, who)
-        if user and "@" in who and not viewers.may_see_address(view, call.viewer, user.username):
+        if user and "@" in who and not viewers.may_see_addresses(call.viewer):
             raise NotFound
     if organization is not None:
         value, modified = render.organization_user(hub, organization), organization.updated_at

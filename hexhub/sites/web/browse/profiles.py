@@ -35,7 +35,7 @@ async def show(call: Call) -> StreamResponse:
         user = view.get(User, name.lower())
         if user is None or user.disabled:
             raise NotFound
-        shows_address = viewers.may_see_address(view, call.viewer, user.username)
+        shows_address = viewers.may_see_addresses(call.viewer)
         visible = frozenset(viewers.repositories(view, call.viewer))
     owned = await table_scans.collect_rows(call.hub.store, Owner, user.username, index="user")
     seen = sorted(
