@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,6 +16,7 @@ from hexhub.domain.projects.lock_findings import (
     NO_UPSTREAM,
     OTHER_REPOSITORY,
     OUTAGE,
+    UNCONFIRMED,
     CheckedRelease,
     Finding,
 )
@@ -30,10 +32,12 @@ NOT_CHECKED = {
     OUTAGE: "the upstream is unavailable",
     NO_ACCESS: "possibly private, and not readable with these credentials",
     NO_UPSTREAM: "this hub has no upstream",
-    OTHER_REPOSITORY: "third-party repository, or no permission to read it",
+    UNCONFIRMED: "the upstream has not confirmed it for a day",
+    OTHER_REPOSITORY: "third-party repository",
 }
 CONTRADICTED = "the upstream's list and registry entry disagree"
 BAD_SIGNATURE = "the upstream's registry has a bad signature"
+WAIVE = "accept that with allow_incomplete=true (--allow-incomplete)"
 SUMMARY_MAX = 5
 
 
@@ -53,19 +57,22 @@ class LockReport:
         return sorted(named, key=lambda each: -lock_findings.rank(each.worst))
 
     @cached_property
-    def unavailable(self) -> int:
-        """How many releases an upstream outage left unchecked."""
-        return sum(each.not_checked == OUTAGE for each in self.releases)
-
-    @cached_property
-    def inaccessible(self) -> int:
-        """How many possibly private releases the caller's credentials left unchecked."""
-        return sum(each.not_checked == NO_ACCESS for each in self.releases)
+    def gaps(self) -> Counter[str]:
+        """How many releases were not checked, by reason. Declared third parties do not count."""
+        reasons = (each.not_checked for each in self.releases)
+        return Counter(each for each in reasons if each and each != OTHER_REPOSITORY)
 
     @property
     def incomplete(self) -> bool:
-        """Whether an upstream outage or missing permissions left any release unchecked."""
-        return bool(self.unavailable or self.inaccessible)
+        """Whether a release was not checked."""
+        return bool(self.gaps)
+
+    @cached_property
+    def as_of(self) -> datetime | None:
+        """When the upstream last confirmed the oldest stale entry."""
+        return min(
+            (each.as_of for each in self.releases if each.stale and each.as_of), default=None
+        )
 
     @property
     def worst(self) -> str | None:
@@ -115,6 +122,7 @@ async def as_json(report: LockReport, threshold: str | None = None) -> dict[str,
         "not_checked": await time_slices.gather(_not_checked_json(report)),
         "not_judged": await time_slices.gather(report.not_checked()),
         "stale": [name(each) for each in report.releases if each.stale],
+        "as_of": report.as_of,
         "tls_only": [name(each) for each in report.releases if each.tls_only],
     }
 
@@ -229,24 +237,42 @@ def failure_message(report: LockReport) -> str:
 
 
 def incomplete_message(report: LockReport) -> str:
-    """Why the check is incomplete."""
-    count = report.inaccessible or report.unavailable
-    start = f"The check is incomplete: {count} of {pluralize(len(report.releases), 'release')}"
-    unchecked = f"{'was' if count == 1 else 'were'} not checked"
-    if report.inaccessible:
+    """Each reason why the check is incomplete, with the way forward."""
+    parts, total = [], pluralize(len(report.releases), "release")
+    for reason in filter(report.gaps.get, NOT_CHECKED):
+        count = report.gaps[reason]
+        unchecked = f"{'was' if count == 1 else 'were'} not checked"
+        parts.append(f"{count} of {total} {_explain_gap(report, reason, unchecked)}")
+    return f"The check is incomplete: {' '.join(parts)}"
+
+
+def _explain_gap(report: LockReport, reason: str, unchecked: str) -> str:
+    if reason == NO_ACCESS:
+        names = {each.release.repository for each in report.releases if each.not_checked == reason}
         return (
-            f"{start} may be private and {unchecked}. Use an API key that can read them, or list "
-            "repositories outside this hub in third_party (--third-party)."
+            f"may be private and {unchecked}. Use an API key that can read them, or list "
+            "repositories outside this hub in third_party "
+            f"(--third-party {','.join(sorted(names)[:SUMMARY_MAX])})."
+        )
+    if reason == NO_UPSTREAM:
+        return (
+            f"{unchecked} because this hub has no upstream. Enable it with "
+            f"HEXHUB_UPSTREAM_ENABLED, or {WAIVE}."
+        )
+    if reason == UNCONFIRMED:
+        return (
+            f"{unchecked} against current data, because the upstream has been unavailable or "
+            f"paused for over a day. Restore or resume it (see hexhub status), or {WAIVE}."
         )
     if failures := [each.signature_failure for each in report.releases if each.signature_failure]:
-        return f"{start} {unchecked}, because {failures[0]}."
+        return f"{unchecked}, because {failures[0]}."
     if contradicted := sum(each.contradicted for each in report.releases):
         return (
-            f"{start} {unchecked}. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
+            f"{unchecked}. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
             "or an upstream hub blocks them: check the lock file there. Otherwise, "
             "try again later, or on an offline hub, import a new export of these packages."
         )
-    return f"{start} {unchecked} because the upstream is unavailable."
+    return f"{unchecked} because the upstream is unavailable. Retry later, or {WAIVE}."
 
 
 def as_text(report: LockReport) -> str:
@@ -280,13 +306,13 @@ def as_text(report: LockReport) -> str:
         ],
         "not checked": list(report.not_checked()),
         "checked against cached data, because the upstream is unavailable": [
-            name(each) for each in report.releases if each.stale
+            name(each) for each in report.releases if each.stale and not each.not_checked
         ],
     }
     for title, entries in sections.items():
         lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
-    if times := [each.as_of for each in report.releases if each.stale and each.as_of]:
-        lines += ["", f"note: advisories and removals after {min(times):%Y-%m-%d} may be missing"]
+    if report.as_of:
+        lines += ["", f"note: advisories and removals after {report.as_of:%Y-%m-%d} may be missing"]
     if tls_only := sum(each.tls_only for each in report.releases):
         note = f"the registry entries of {pluralize(tls_only, 'release')} were authenticated by HTTPS alone"
         lines += ["", f"note: {note} ({TLS_SETTING})"]

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import sys
 from pathlib import Path
 
 import click
 import msgspec
 from aiohttp import ClientConnectorCertificateError, ClientError
+from click.core import ParameterSource
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.http_client import certificate_failure, create_client, fetch
@@ -25,31 +25,33 @@ RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0
 ADVICE = {
     403: "set HEX_API_KEY to a key that can read the private packages, or use --third-party",
-    503: "the report names the cause. For an outage, retry later or use --allow-incomplete",
+    503: "the report names the cause. For an unavailable or disabled upstream, use --allow-incomplete",
 }
-REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
-"""Distinguishes the report of a 0.1 hub, which has no outcome header, from a proxy's sign-in page."""
+REPORT_ONLY = "none"
 
 
 @click.command("check", cls=Command, target=URL)
-@example("mix.lock --hub https://hub.example.com --fail high")
+@example("mix.lock --hub https://hub.example.com")
 @click.argument("lock", type=click.Path(exists=True, dir_okay=False))
 @click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
 @click.option(
     "--fail",
-    type=click.Choice(LEVELS),
-    help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check.",
+    type=click.Choice((*LEVELS, REPORT_ONLY)),
+    default="high",
+    show_default=True,
+    help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check. "
+    "`none` only reports.",
 )
 @click.option(
     "--allow-incomplete",
     is_flag=True,
-    help="Pass even if an upstream outage leaves packages unchecked.",
+    help="Pass even if packages are unchecked because the upstream is unavailable or disabled.",
 )
 @click.option(
     "--third-party",
     metavar="REPOSITORY",
     multiple=True,
-    help="A repository outside this hub; repeatable. All others must then be readable with the key.",
+    help="A repository outside this hub; repeatable. All others must be readable with the key.",
 )
 @click.option(
     "--project",
@@ -70,7 +72,7 @@ def check(
     options: Options,
     lock: str,
     hub: str | None,
-    fail: str | None,
+    fail: str,
     allow_incomplete: bool,
     third_party: tuple[str, ...],
     project: str | None,
@@ -88,7 +90,7 @@ def check(
     url = access.url
     data = Path(lock).read_bytes()
     query = {"format": format, "file": _source_path(Path(lock))}
-    query |= {"fail": fail} if fail else {}
+    query |= {"fail": fail} if fail != REPORT_ONLY else {}
     query |= {"project": project} if project else {}
     query |= {"allow_incomplete": "true"} if allow_incomplete else {}
     query |= {"third_party": ",".join(third_party)} if third_party else {}
@@ -102,10 +104,10 @@ def check(
         ) from None
     text = body.decode("utf-8", "replace")
     incomplete = status in ADVICE and outcome == "incomplete"
-    if not (status == 200 or (status == 422 and fail) or incomplete):
+    if not (status == 200 or (status == 422 and outcome == "failed") or incomplete):
         code = ExitCode.UNAVAILABLE if status in (502, 503, 504) else ExitCode.FAILURE
         raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
-    if status == 200 and outcome is None and not REPORT.search(text):
+    if status == 200 and outcome is None:  # such as a proxy's sign-in page
         raise Failed(
             f"{url} did not return a check report. Verify the hub's URL.", ExitCode.UNAVAILABLE
         )
@@ -114,6 +116,11 @@ def check(
         text = for_terminal(text, lines=True) if format == "text" else json_for_terminal(text)
     click.echo(text.rstrip("\n"))
     if status == 422:
+        source = click.get_current_context().get_parameter_source("fail")
+        if source is ParameterSource.DEFAULT:
+            raise Failed(
+                f"a finding is {fail} or worse. To only report, use --fail none", ExitCode.INVALID
+            )
         raise SystemExit(ExitCode.INVALID)
     if incomplete:
         raise Failed(f"the check is incomplete: {ADVICE[status]}", ExitCode.UNAVAILABLE)

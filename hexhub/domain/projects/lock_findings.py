@@ -38,10 +38,11 @@ UNVERIFIED_COMMIT = b"unverified Git commit".ljust(32).hex()
 No tarball has it, so an older member that reads a stored lock file reports a mismatch too.
 """
 
-# Why a release was not checked. The first two make the check incomplete.
+# Why a release was not checked. All but the last make the check incomplete.
 OUTAGE = "upstream_unavailable"
 NO_ACCESS = "no_access"
 NO_UPSTREAM = "no_upstream"
+UNCONFIRMED = "unconfirmed"
 OTHER_REPOSITORY = "other_repository"
 
 

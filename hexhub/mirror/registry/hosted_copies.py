@@ -1,7 +1,7 @@
-"""Finds the hosted public releases that are unmodified copies of upstream releases.
+"""Finds the hosted releases that are unmodified copies of upstream releases.
 
-An import during an outage cannot recognize them. The signed lists come first, so that a hosted name
-is sent only to an upstream that lists the same versions.
+The signed lists come first, so that a hosted name is sent only to an upstream that lists the same
+versions.
 """
 
 from __future__ import annotations
@@ -41,6 +41,14 @@ class HostedCopies:
                 entry = await self._entry(name)
                 return all(checksum_of(entry, key) == each for key, each in checksums.items())
         return False
+
+    async def is_copy(self, name: str, release: wire.RegistryRelease) -> bool:
+        """Like `are_copies` for one release, but a cached entry suffices. Raises HubError."""
+        row = self._index.get(entry_path(name))
+        entry = await self._files.read_package(row) if row else None
+        if (checksum := checksum_of(entry, release.version)) or self._upstream.settings.offline:
+            return checksum == release.outer_checksum
+        return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
     async def add_upstream_flags(
         self, hosted: wire.RegistryPackage, *, needs_lists: bool

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
@@ -26,6 +26,7 @@ from hexhub.domain.projects.lock_findings import (
     NO_UPSTREAM,
     OTHER_REPOSITORY,
     OUTAGE,
+    UNCONFIRMED,
     CheckedRelease,
     Finding,
 )
@@ -52,6 +53,8 @@ if TYPE_CHECKING:
 CONCURRENCY = 16
 UPGRADES_CACHED_MAX = 32
 CACHED_MAX = 3000
+UNCONFIRMED_AFTER = timedelta(days=1)
+"""From this age, a stale entry no longer shows that a release is free of advisories."""
 
 PackageKey = tuple[str, str]
 """Repository and package."""
@@ -75,6 +78,8 @@ class RegistryFacts:
     stale: bool = False
     as_of: datetime | None = None
     """When the upstream last confirmed a stale entry."""
+    is_offline: bool = False
+    """Whether the node is configured as offline, so that its entries are old by design."""
     removed: bool = False
     """Whether the upstream removed the release."""
     withheld: bool = False
@@ -84,6 +89,8 @@ class RegistryFacts:
     tls_only: bool = False
     flagged: RegistryPackage | None = None
     """For an upstream release in any state: that release alone, with all of its known flags."""
+    inherited: Sequence[Finding] = ()
+    """For a private copy of a public release: the original's stored advisories."""
     verdict: Verdict = ALLOWED
     blocked: Blocked = field(default_factory=dict)
     """The blocked releases of an upstream package, if the locked one needs an update."""
@@ -176,6 +183,8 @@ class LockCheck:
             found = lock_findings.of_release(locked, facts.package, facts.release)
         else:
             found = [] if facts.hidden else _stored_advisories(view, locked)
+        named = {id for each in found for id in (each.id, *each.aliases)}
+        found += [each for each in facts.inherited if named.isdisjoint((each.id, *each.aliases))]
         # Without a release, the other rules block only because its data is missing.
         verdict = facts.verdict
         is_denied = verdict.rule is not None and verdict.rule.kind == "deny"
@@ -188,16 +197,20 @@ class LockCheck:
             found.append(absent)
         found.sort(key=lambda each: -lock_findings.rank(each.severity))
         pairs = [(each, lock_findings.acceptance_of(each, accepted)) for each in found]
+        is_stale = facts.stale and not_checked is None
+        is_recent = facts.as_of is not None and self._rules.now() - facts.as_of < UNCONFIRMED_AFTER
+        if is_stale and not (is_recent or facts.is_offline):
+            not_checked = UNCONFIRMED
         return CheckedRelease(
             locked,
             findings=tuple(each for each, row in pairs if row is None),
             accepted=tuple((each, row) for each, row in pairs if row is not None),
             not_checked=not_checked,
-            stale=facts.stale and not_checked is None,
+            stale=is_stale,
             as_of=facts.as_of,
             contradicted=facts.contradicted,
             signature_failure=facts.signature_failure,
-            tls_only=facts.tls_only and not_checked is None,
+            tls_only=facts.tls_only and facts.not_checked is None,
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
@@ -302,12 +315,22 @@ class LockCheck:
         facts, mirror = found[locked], self._upstreams.mirror(PUBLIC)
         assert mirror is not None
         assert facts.package is not None
+        assert facts.release is not None
+        copies, is_public = mirror.names.hosted_copies, locked.organization == PUBLIC
+        with self._store.view() as view:
+            stored = (
+                [] if is_public else _stored_advisories(view, replace(locked, repository=PUBLIC))
+            )
         try:
             async with asyncio.timeout(self._timings.lock_check_s):
-                flagged = await mirror.names.hosted_copies.add_upstream_flags(
-                    facts.package, needs_lists=facts.clash == "unchecked"
+                flagged = await copies.add_upstream_flags(
+                    facts.package, needs_lists=is_public and facts.clash == "unchecked"
                 )
-            found[locked] = self._remember(locked, replace(facts, clash=None, flagged=flagged))
+                inherited = (
+                    stored if stored and await copies.is_copy(locked.name, facts.release) else ()
+                )
+            loaded = replace(facts, clash=None, flagged=flagged, inherited=inherited)
+            found[locked] = self._remember(locked, loaded)
         except (HubError, TimeoutError):
             found[locked] = replace(facts, not_checked=OUTAGE)
 
@@ -363,7 +386,10 @@ class LockCheck:
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
             package = package or RegistryPackage(name, repository)
-            is_suspect = mirror and hosted and (has_namesake or is_unchecked_import(hosted))
+            is_private = public and hosted and repository != PUBLIC and hosted.clash != "none"
+            is_suspect = (
+                is_private or has_namesake or (mirror and hosted and is_unchecked_import(hosted))
+            )
             clash = hosted.clash if hosted and release and is_suspect else None
             return RegistryFacts(package, release, True, clash, verdict=verdict)
         if repository != PUBLIC:
@@ -396,12 +422,14 @@ async def _from_status(
     )
     failure = mirror.releases.signature_failure(status)
     is_incomplete = bool(failure) or is_unchecked or is_contradicted or state is State.UNDETERMINED
+    settings = mirror.upstream.settings
     return RegistryFacts(
         package,
         status.release if is_present else None,
         not_checked=OUTAGE if is_incomplete else None,
         stale=status.stale,
         as_of=status.as_of if status.stale else None,
+        is_offline=settings.offline and not settings.paused,
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,

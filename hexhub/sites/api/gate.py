@@ -11,10 +11,11 @@ from aiohttp.web import Response
 
 from hexhub.actions.projects import lock_reports, sarif
 from hexhub.actions.projects.lock_reports import LockReport
-from hexhub.domain.projects.lock_findings import LEVELS
+from hexhub.domain.projects.lock_findings import LEVELS, NO_ACCESS
 from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
+from hexhub.sites.shared.projects import projects_locks
 
 FORMATS = ("json", "text", "sarif")
 PATH_SIZE_MAX = 500
@@ -53,7 +54,7 @@ def parse_options(call: Call) -> GateOptions:
         raise BadRequest(f"file must be a path of at most {PATH_SIZE_MAX} bytes.")
     allow_incomplete = parameters.flag(call, "allow_incomplete")
     lists = call.request.query.getall("third_party", ())
-    third_party = frozenset(",".join(lists).replace(",", " ").split()) if lists else None
+    third_party = projects_locks.parse_third_party(",".join(lists)) if lists else None
     path = path and str(PurePosixPath(path))
     return GateOptions(format, threshold, allow_incomplete, path, third_party)
 
@@ -70,15 +71,14 @@ async def respond(
     status, message = 200, ""
     if options.threshold and outcome == "failed":
         status, message = 422, lock_reports.failure_message(report)
-    elif options.threshold and report.inaccessible:
+    elif options.threshold and report.gaps[NO_ACCESS]:
         # Retrying cannot help, and a job that tolerates outages must still notice a missing key.
         status, message = 403, lock_reports.incomplete_message(report)
     elif options.threshold and any(each.signature_failure for each in report.releases):
         # Unlike an outage, this never ends, so tolerating it would disable the gate.
         status, message = 503, lock_reports.incomplete_message(report)
     elif options.threshold and outcome == "incomplete" and not options.allow_incomplete:
-        advice = "Retry later, or set allow_incomplete=true."
-        status, message = 503, f"{lock_reports.incomplete_message(report)} {advice}"
+        status, message = 503, lock_reports.incomplete_message(report)
     if options.format == "json":
         value = (extra or {}) | await lock_reports.as_json(report, options.threshold)
         value |= {"status": status, "message": message} if message else {}

@@ -94,6 +94,11 @@ async def parse(data: bytes) -> Lock:
         raise BadRequest(str(error)) from None
 
 
+def parse_third_party(text: str) -> frozenset[str]:
+    """Split a list of the repositories outside this hub."""
+    return frozenset(text.replace(",", " ").split())
+
+
 async def receive(call: Call) -> bytes:
     """The lock file in the request body. Raises TooLarge."""
     try:
@@ -158,30 +163,27 @@ async def identify(
 async def _mark_inaccessible(
     call: Call, kind: str, checked: list[CheckedRelease], third_party: frozenset[str] | None
 ) -> list[CheckedRelease]:
-    """Mark the releases that may belong to an organization that the caller cannot read.
+    """Mark the releases of repositories that are neither readable nor declared as third-party.
 
     The result must not reveal whether an organization exists, so no name is looked up.
     """
     with call.hub.store.view() as view:
         has_organizations = any(row.name != PUBLIC for row in view.scan(Organization))
-        own = set(viewers.repositories(view, call.viewer)) - {PUBLIC}
-    is_outsider = has_organizations and not own
+        is_outsider = has_organizations and set(viewers.repositories(view, call.viewer)) <= {PUBLIC}
     # rebar.lock names no repositories, so a private package looks like a missing public one.
-    is_strict = kind == "rebar.lock" and has_organizations and (not own or third_party is not None)
-    public_names = await _public_names(call.hub) if is_strict else None
+    is_rebar = kind == "rebar.lock"
+    public_names = await _public_names(call.hub) if is_rebar else None
 
     def may_be_private(each: CheckedRelease) -> bool:
-        repository = each.release.repository
         if each.release.commit is not None:  # its URL names this hub
             return each.not_checked == OTHER_REPOSITORY
-        if third_party and repository in third_party:
+        if third_party and each.release.repository in third_party:
             return False
-        if each.not_checked == OTHER_REPOSITORY:
-            names_organization = repository.startswith((f"{PUBLIC}:", f"{WHOLE_HUB}:"))
-            return (
-                is_outsider or third_party is not None or (has_organizations and names_organization)
-            )
-        return is_strict and _is_missing(each, public_names)
+        if each.not_checked == NO_UPSTREAM:  # every public package, which a member may waive
+            return is_rebar and (is_outsider or (has_organizations and third_party is not None))
+        return each.not_checked == OTHER_REPOSITORY or (
+            is_rebar and _is_missing(each, public_names)
+        )
 
     return await time_slices.gather(
         replace(each, not_checked=NO_ACCESS) if may_be_private(each) else each for each in checked

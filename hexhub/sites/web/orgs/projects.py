@@ -85,7 +85,8 @@ async def upload(call: Call) -> StreamResponse:
         )
         if not isinstance(data, bytes) or not data.strip():
             raise BadRequest("choose a mix.lock, rebar.lock or manifest.toml that is not empty")
-        lock, _ = await projects_locks.upload(call, data, "", name, project, ref)
+        outside = projects_locks.parse_third_party(form_text(call, "third_party")) or None
+        lock, _ = await projects_locks.upload(call, data, "", name, project, ref, outside)
     except Invalid as error:
         return await _index(call, [name], name, error.errors)
     except (BadRequest, TooLarge) as error:
