@@ -235,11 +235,12 @@ def _check_secrets(view: View, submission: Submission, _: Package | None) -> Non
     mode = publishing_rules.secret_scan(
         view, release.repository, release.package, default, submission.owner
     )
-    if mode != "block":
-        return
-    if scan is not None and scan.found:
-        raise Invalid({"files": secret_scans.blocked_message(scan.found)})
-    if (scan is None or scan.why_not) and submission.action is Action.APPROVE:
+    found = scan.found if scan is not None else ()
+    # A hash match has no false positives. A restore repeats no scan, so its key may be revoked.
+    has_key = submission.action is not Action.RESTORE and any(each.key for each in found)
+    if has_key or (found and mode == "block"):
+        raise Invalid({"files": secret_scans.blocked_message(found)})
+    if mode == "block" and (scan is None or scan.why_not) and submission.action is Action.APPROVE:
         raise Invalid(
             {"files": "were not scanned for secrets, which is now required: publish again"}
         )

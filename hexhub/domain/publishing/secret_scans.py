@@ -11,6 +11,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
@@ -49,6 +50,19 @@ def flagged_scans(
             release = view.get(Release, row.repository, row.package, row.version)
             if release is not None and release.outer_checksum == row.checksum:
                 yield row
+
+
+def exposed_keys(view: View, now: datetime) -> list[dict[str, str]]:
+    """List the keys that a scan found in a published release, and that are still active."""
+    found = []
+    for row in flagged_scans(view):
+        for key in sorted({each.key for each in row.found if each.key}):
+            owner, _, name = key.partition("/")
+            active = effective_credentials.active_keys(view, owner, now)
+            if any(each.name == name and each.created_at <= row.scanned_at for each in active):
+                release = f"{row.repository}/{row.package} {row.version}"
+                found.append({"owner": owner, "name": name, "release": release})
+    return found
 
 
 def save_results(tx: Transaction, rows: Sequence[SecretScan]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from hexhub.formats.text.shell import format_command
 from hexhub.monitoring.findings.finding import Finding
 
 
@@ -17,6 +18,15 @@ def check_organization_keys(rows: list[dict[str, Any]]) -> Iterator[Finding]:
         )
         fix = f"to restore access: {key['allow_again']}"
         yield Finding("keys", "note", message, fix, "narrowed_keys")
+
+
+def check_exposed_keys(rows: list[dict[str, str]]) -> Iterator[Finding]:
+    """Report active keys that every reader of a release can use."""
+    for row in rows:
+        kind, _, owner = row["owner"].partition(":")
+        message = f"the release {row['release']} contains the active key {row['name']} of {owner}"
+        fix = f"{format_command('hexhub key revoke', row['name'])} --{kind} {owner}"
+        yield Finding("keys", "bad", message, fix, "exposed_keys", cause="exposed_key")
 
 
 def check_grants(rows: list[dict[str, Any]]) -> Iterator[Finding]:

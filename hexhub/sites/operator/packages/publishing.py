@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import approvals, secret_scans
@@ -9,6 +10,7 @@ from hexhub.errors import NotFound
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Organization, Package, Release
 from hexhub.services.security_checks.secret_scans import rescan_job
 from hexhub.sites.operator.framework.command_jobs import request_key
@@ -124,6 +126,13 @@ async def decide(call: Call, *, reason: str | None) -> object:
     else:
         raise NotFound
     return {"repository": where[0], "package": where[1], "version": where[2]}
+
+
+@routes.get("/secrets/keys", allow=READ)
+@Spec(returns="[{owner: str, name: str, release: str}]", paginated=True)
+async def list_exposed_keys(hub: Hub) -> object:
+    """List the active API keys that a scan found in a published release."""
+    return await table_scans.read_in_thread(hub.store, secret_scans.exposed_keys, hub.now())
 
 
 @routes.get("/secrets", allow=READ)
