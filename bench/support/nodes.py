@@ -78,6 +78,7 @@ class BenchNode:
         """Return an API key for a user, creating the user if needed."""
         if user not in self.run("user", "list", "--json"):
             self.run("user", "create", user, "--email", f"{user}@example.org")
+            self.run("package", "public", "allow")
         wanted = ("--permission", "api", "--permission", "repositories")
         return self.run("key", "create", f"bench{time.time_ns()}", "--user", user, *wanted)
 

@@ -27,7 +27,8 @@ from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
-from hexhub.domain.core import settings
+from hexhub.domain.catalog import public_packages
+from hexhub.domain.core import audit, settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
@@ -83,6 +84,7 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
+from hexhub.schema.public_packages import ALLOW
 from hexhub.services.accounts import pending_revocations
 from hexhub.services.garbage_collection.garbage_collection import GarbageCollector
 from hexhub.services.integrity.storage_integrity import StorageIntegrity
@@ -421,6 +423,8 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     if not hub.state.is_active:
         return  # its tables stay blank, so that it can join a cluster without --force
     await _first_administrator(config, hub)
+    if config.hex_test_mode:  # Hex's suite publishes public packages
+        await hub.store.transact(public_packages.put, audit.OPERATOR, ALLOW, hub.now())
     if hub.node.leading:
         await hub_config.resume(hub, at_start=True)
 

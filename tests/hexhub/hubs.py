@@ -29,6 +29,7 @@ from cluster import Transaction
 from hexhub import config
 from hexhub.domain.accounts import organizations, users
 from hexhub.domain.auth import keys
+from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.terms import erlang_external
@@ -39,6 +40,7 @@ from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app, serving
 from hexhub.node.reloading import SettingsReloader
 from hexhub.schema import AuditRecord, Membership, User
+from hexhub.schema.public_packages import ALLOW, PUBLIC_PACKAGES
 from tests.hexhub.documented_events import undocumented
 from tests.support.clock import ManualClock
 
@@ -287,6 +289,14 @@ class TestHub:
             )
 
 
+async def allow_public_packages(hub: Hub) -> None:
+    """Store the choice without an audit record, unless the hub has one or cannot write."""
+    with hub.store.view() as view:
+        if settings.get(view, PUBLIC_PACKAGES) or not hub.state.is_active:
+            return
+    await hub.store.transact(settings.put_once, PUBLIC_PACKAGES, ALLOW.encode())
+
+
 def _hide_address(tx: Transaction, name: str) -> None:
     user = tx.get(User, name)
     assert user is not None
@@ -301,12 +311,18 @@ def _split(text: str) -> tuple[str, str | None]:
 
 @asynccontextmanager
 async def running(
-    folder: Path, *, serving_mode: str = "hot", listen_on: int = 0, **settings: str
+    folder: Path,
+    *,
+    serving_mode: str = "hot",
+    listen_on: int = 0,
+    allow_public: bool = True,
+    **settings: str,
 ) -> AsyncIterator[TestHub]:
     """Run a hub on a free port. `settings` has the names of the manual's settings, in lowercase.
 
     `serving_mode` is `hot`; `cold`, without the response cache; or `readers`, where only a reader
     process accepts connections, and serves the cached responses. `listen_on` is a fixed port.
+    Unlike a real hub, it accepts new public packages, unless `allow_public` is false.
     """
     environ = {
         "DATA_DIR": str(folder / "data"),
@@ -325,6 +341,8 @@ async def running(
     log = quiet_log(faults)
     async with AsyncExitStack() as stack:
         hub = await stack.enter_async_context(app.open_hub(loaded, clock=clock))
+        if allow_public:
+            await allow_public_packages(hub)
         if serving_mode == "readers":  # elsewhere, cached responses must expire by the test clock
             clock.moved = hub.topics.invalidate_all
         # Production-strength password hashing would dominate the test run's time.

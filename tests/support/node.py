@@ -253,6 +253,12 @@ class RunningNode:
     def create_user(self, name: str) -> None:
         email = f"{name}@example.org"
         self.operator("POST", "/users", name=name, email=email, admin=False, password=PASSWORD)
+        self.allow_public_packages()
+
+    def allow_public_packages(self) -> None:
+        """Most tests publish publicly, so `create_user` takes this step for them."""
+        if self.root == ROOT:  # earlier releases allow them, and have no such route
+            self.operator("PUT", "/public-packages", allowed=True)
 
     def create_key(self, user: str, *permissions: str, name: str = "test") -> str:
         """Create a key, and return its secret. `permissions` are `domain` or `domain:resource`."""

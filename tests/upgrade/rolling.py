@@ -10,6 +10,7 @@ def upgrade(node, members):
     node.root = ROOT
     node.start()
     members.wait_until_healthy()
+    node.allow_public_packages()  # the upgrade step for a hub that publishes publicly
 
 
 def wait_for_migration(members):

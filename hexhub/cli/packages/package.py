@@ -34,6 +34,24 @@ def _split(name: str) -> tuple[str, str]:
     return repository, package_name
 
 
+@package.command("public")
+@example("allow")
+@click.argument("choice", type=click.Choice(("allow", "refuse")), required=False)
+@as_json
+@click.pass_obj
+def package_public(options: Options, choice: str | None, as_json: bool) -> None:
+    """Allow or refuse new public packages, or show the choice.
+
+    A package that is published without an organization is public. New ones are refused by default.
+    Existing public packages receive releases either way, and the mirror is unaffected.
+    """
+    if choice is None:
+        value = options.request("GET", "/public-packages")
+    else:
+        value = options.request("PUT", "/public-packages", body={"allowed": choice == "allow"})
+    show(value, as_json, f"new public packages are {'allowed' if value['allowed'] else 'refused'}")
+
+
 @package.command("allow")
 @example("acme/jason")
 @example("hexpm/plug --wins own")

@@ -53,7 +53,8 @@ def quota_set(
     """Set a repository's quota.
 
     An omitted limit is removed. Existing releases are kept, even above the quota. A publish that
-    would exceed the quota is rejected with HTTP 422.
+    would exceed the quota is rejected with HTTP 422. For hexpm, `--packages 0` is the same as
+    `hexhub package public refuse`.
     """
     if size is None and packages is None:
         raise click.UsageError("specify --bytes or --packages")

@@ -12,11 +12,13 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.core import audit, change_notices
+from hexhub.domain.catalog import public_packages
+from hexhub.domain.core import audit, change_notices, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import PUBLIC, Package, Quota, Release
+from hexhub.schema.public_packages import REFUSE, convert_zero_quota
 
 BYTES_MAX = 1 << 50
 PACKAGES_MAX = 1_000_000
@@ -35,7 +37,8 @@ def put(
 ) -> Quota:
     """Set a repository's limits (None: unlimited). Existing packages are not affected.
 
-    Raises NotFound, Invalid.
+    For the public repository, zero packages are stored as the choice to refuse new ones, which
+    outlasts the quota. Raises NotFound, Invalid.
     """
     if repository != PUBLIC:
         organizations.find(tx, repository)
@@ -57,6 +60,9 @@ def put(
         updated_at=now,
     )
     tx.put(quota)
+    if (repository, packages) == (PUBLIC, 0) and cluster_version.is_migrated(tx):
+        public_packages.put(tx, origin, REFUSE, now)
+        convert_zero_quota(tx)
     if quota.bytes and quota.bytes <= used_bytes:  # a limit of 0 is deliberate
         text = f"{repository} has already used up this quota. New releases will be rejected."
         change_notices.add(tx, ChangeNotice(NoticeKind.EXHAUSTED_QUOTA, text))
@@ -76,7 +82,9 @@ def remove(tx: Transaction, origin: Origin, repository: str, now: datetime) -> N
     """Remove the limits. Raises NotFound."""
     quota = tx.get(Quota, repository)
     if quota is None:
-        raise NotFound(f"{repository} has no quota")
+        is_refused = repository == PUBLIC and not public_packages.is_allowed(tx)
+        hint = f". To accept new public packages, run: {public_packages.ALLOW_COMMAND}"
+        raise NotFound(f"{repository} has no quota{hint if is_refused else ''}")
     tx.delete(quota)
     _record(tx, origin, "quota.remove", quota, now)
 
@@ -92,38 +100,16 @@ def _record(tx: Transaction, origin: Origin, action: str, quota: Quota, now: dat
 
 
 def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
-    """Raise Invalid if `size` more bytes or a new package would exceed the quota."""
+    """Raise Invalid if the repository does not accept `size` more bytes, or a new package."""
+    if new_package:
+        public_packages.check_new(view, repository)
     if (quota := view.get(Quota, repository)) is not None:
         check_limits(quota, size=size, new_package=new_package)
-
-
-def allow_private_only(tx: Transaction, origin: Origin, now: datetime) -> None:
-    """Refuse new public packages. A limit on the size of the existing ones remains."""
-    quota = tx.get(Quota, PUBLIC)
-    put(tx, origin, PUBLIC, quota.bytes if quota else None, 0, now)
-
-
-def is_private_only(quota: Quota | None) -> bool:
-    """Whether this quota refuses every new public package."""
-    return quota is not None and (quota.repository, quota.packages) == (PUBLIC, 0)
-
-
-def require_new_packages(quota: Quota | None) -> None:
-    """Raise Invalid if this quota refuses every new public package."""
-    if is_private_only(quota):
-        raise Invalid(
-            {
-                "quota": "this hub accepts only private packages; publish to an organization, as "
-                "with `--organization NAME`, or ask an administrator to raise the quota of hexpm"
-            }
-        )
 
 
 def check_limits(quota: Quota, *, size: int, new_package: bool) -> None:
     """Like `check`, for a given quota row."""
     repository = quota.repository
-    if new_package:
-        require_new_packages(quota)
     if new_package and quota.packages is not None and quota.used_packages >= quota.packages:
         raise Invalid(
             {

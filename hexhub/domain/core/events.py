@@ -72,6 +72,8 @@ CHANGES: Mapping[str, str] = {
     "advisory.revoke": "revoked the acceptance of {advisory} for {scope}",
     "project.remove": "removed the project {project}",
     "publishing.change": "changed the publishing rules of {repository}",
+    "public_packages.allow": "allowed new public packages",
+    "public_packages.refuse": "turned off new public packages",
     "quota.set": "set the quota of {repository}",
     "quota.remove": "removed the quota of {repository}",
     "retention.set": "set a retention policy in {repository}",

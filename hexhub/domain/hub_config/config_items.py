@@ -19,8 +19,8 @@ from hexhub.domain.accounts import (
     sso_confirmation,
 )
 from hexhub.domain.auth import job_keys
-from hexhub.domain.catalog import publishing_rules, quotas
-from hexhub.domain.core import validation
+from hexhub.domain.catalog import public_packages, publishing_rules, quotas
+from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
@@ -59,9 +59,11 @@ from hexhub.schema import (
     SsoExemption,
     User,
 )
+from hexhub.schema.public_packages import REFUSE
 
 ACCEPTED_ADVISORY = "accepted advisory"
 ALLOWED_NAME = "allowed name"
+PUBLIC_PACKAGES = "public packages"
 REMOVED_ISSUER = "removed issuer"
 SSO_EXEMPTION = "sso exemption"
 SSO_REQUIREMENT = "sso requirement"
@@ -229,6 +231,19 @@ def _quotas(view: View) -> Iterator[tuple[Name, Any]]:
 
 def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
     quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now)
+
+
+def convert_zero_quota(view: View, wanted: dict[str, Parts]) -> dict[str, Parts]:
+    """Replace a public quota of zero packages with the items that the hub stores for it."""
+    quota = wanted["quota"].get((PUBLIC,), {})
+    if quota.get("packages") != 0 or not cluster_version.is_migrated(view):
+        return wanted
+    if wanted[PUBLIC_PACKAGES].get((), REFUSE) != REFUSE:
+        raise Invalid({"public_packages": "conflicts with the quota of 0 packages: delete one"})
+    quotas = {name: value for name, value in wanted["quota"].items() if name != (PUBLIC,)}
+    if "bytes" in quota:
+        quotas[PUBLIC,] = {"bytes": quota["bytes"]}
+    return wanted | {"quota": quotas, PUBLIC_PACKAGES: {(): REFUSE}}
 
 
 def _rules(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
@@ -545,6 +560,12 @@ KINDS = (
         ),
         lambda tx, origin, name, now: requirement.put(tx, origin, None, now),
         defaults=(requirement.OFF,),
+    ),
+    Kind(
+        PUBLIC_PACKAGES,
+        lambda view: [((), value)] if (value := public_packages.choice(view)) else [],
+        lambda tx, origin, name, value, now: public_packages.put(tx, origin, value, now),
+        lambda tx, origin, name, now: public_packages.put(tx, origin, REFUSE, now),
     ),
     Kind(
         "quota",

@@ -115,6 +115,7 @@ def export_config(view: View) -> HubFile:
         "sso": {name: part for name, part in sso.items() if part},
         "issuers": _export_issuers(view, existing["issuer"]),
         "removed_issuers": [name for (name,), _ in existing[REMOVED_ISSUER]],
+        "public_packages": dict(existing[config_items.PUBLIC_PACKAGES]).get(()),
         **of[PUBLIC],
         "upstreams": {name: value for (name,), value in existing[UPSTREAM]},
         "sources": [url for _, url in existing["source"]],
@@ -190,6 +191,8 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
         with steps.naming_errors(config_items.SSO_REQUIREMENT, ()):
             duration = requirement.parse(sso.require)
         yield config_items.SSO_REQUIREMENT, (), requirement.format_duration(duration)
+    if file.public_packages is not None:
+        yield config_items.PUBLIC_PACKAGES, (), file.public_packages
     for name, upstream in (file.upstreams or {}).items():
         yield UPSTREAM, (name,), config_items.to_builtins(upstream)
     for text in file.sources or ():
@@ -310,10 +313,11 @@ def _run(
     prune: bool,
 ) -> Iterator[tuple[Step, Change | None]]:
     """Find and run one step at a time, because each may depend on those before it."""
+    # An apply that an earlier release left unfinished lacks the newer kinds.
+    wanted = config_items.convert_zero_quota(tx, {kind.word: {} for kind in KINDS} | wanted)
     resolved: dict[str, Mapping[Name, tuple[Any, Record]]] = {
         HOOK: webhooks_items.resolve_all(tx, wanted[HOOK], box, now),
-        # An apply that an earlier release left unfinished has no such kind.
-        UPSTREAM: upstream_items.resolve_all(tx, wanted.get(UPSTREAM, {}), box, now),
+        UPSTREAM: upstream_items.resolve_all(tx, wanted[UPSTREAM], box, now),
     }
     members = Members(tx, wanted["member"], prune=prune)
     wanted = wanted | {"member": members.wanted}

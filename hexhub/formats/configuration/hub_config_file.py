@@ -45,6 +45,7 @@ Releases = Annotated[str, _one_of("prerelease", "all", "none")]
 SecretScan = Annotated[str, _one_of("warn", "block", "off")]
 IssuerKind = Annotated[str, _one_of("github", "gitlab", "forgejo", "generic")]
 Winner = Annotated[str, _one_of("own", "upstream")]
+PublicPackages = Annotated[str, _one_of("allow", "refuse")]
 Level = Annotated[str, _one_of("warn", "fatal")]
 RuleCheck = Callable[[str], str | None]
 """Returns the validation error for a rule, or None."""
@@ -209,6 +210,7 @@ class HubFile(Part, kw_only=True):
     Top-level rules, quota, packages, allowed names and publishers apply to the public repository.
     Top-level hooks apply to the whole hub. `groups` maps SSO groups to roles, such as `acme:write`,
     or `admin` for hub administrators. `removed_issuers: [github]` removes the built-in issuer.
+    `public_packages: allow` accepts new packages that name no organization.
     """
 
     organizations: dict[str, Organization | None] | None = None
@@ -216,6 +218,7 @@ class HubFile(Part, kw_only=True):
     removed_issuers: list[str] | None = None
     groups: dict[str, list[str]] | None = None
     sso: Sso | None = None
+    public_packages: PublicPackages | None = None
     publishers: dict[str, list[Publisher]] | None = None
     rules: list[str | Rule] | None = None
     quota: Quota | None = None

@@ -86,6 +86,7 @@ SOURCES = (
     Source(HEALTH, Cost.MEMORY, Check("node", node.check_health, is_per_member=True)),
     Source("/public-key", Cost.MEMORY, Check("keys", access.check_signing_key)),
     Source("/keys/narrowed", Cost.TABLES, Check("keys", access.check_organization_keys)),
+    Source("/secrets/keys", Cost.TABLES, Check("keys", access.check_exposed_keys, if_missing=())),
     Source(
         "/grants/review", Cost.TABLES, Check("grants", access.check_grants, failure_level="note")
     ),
@@ -93,6 +94,11 @@ SOURCES = (
         "/packages/review",
         Cost.TABLES,
         Check("packages", access.check_public_packages, since="0.5.0"),
+    ),
+    Source(
+        "/public-packages",
+        Cost.TABLES,
+        Check("packages", packages.check_public_choice, if_missing=()),
     ),
     Source("/unattended", Cost.TABLES, Check("administrators", access.check_administrators)),
     # A member without the SSO settings finds nothing.

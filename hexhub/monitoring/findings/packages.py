@@ -24,6 +24,14 @@ def check_rules(rows: list[dict[str, Any]]) -> Iterator[Finding]:
         yield Finding("rules", "note", " ".join(row["warnings"]), fix)
 
 
+def check_public_choice(state: dict[str, bool]) -> Iterator[Finding]:
+    """Report a hub that published publicly before an upgrade, until an administrator chooses."""
+    if state["is_default"] and state["has_packages"]:
+        message = "this hub has public packages, but from 0.12.0 on it refuses new ones by default"
+        fix = "hexhub package public allow, or to keep refusing them, hexhub package public refuse"
+        yield Finding("packages", "note", message, fix, "public_packages")
+
+
 def check_withheld_names(rows: list[dict[str, Any]]) -> Iterator[Finding]:
     """Report cached upstream packages that are no longer served."""
     if names := [row["name"] for row in rows]:

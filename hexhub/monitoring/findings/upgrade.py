@@ -23,6 +23,10 @@ class Action:
 # once they are done, and mark their rows in docs/reference/upgrade-notes.md.
 ACTIONS = {
     "mixed_versions": Action(__version__, "membership", "Upgrade the remaining members"),
+    "public_packages": Action("0.12.0", "packages", "Allow or refuse new public packages"),
+    "exposed_keys": Action("0.12.0", "keys", "Revoke the keys that releases contain"),
+    "closed_upstream": Action("0.12.0", "settings", "Choose who may read the mirror"),
+    "smtp_encryption": Action("0.12.0", "mail", "Encrypt the SMTP connection"),
     "differing_settings": Action("0.6.0", "membership", "Resolve the settings that differ"),
     "unlisted_members": Action("0.6.0", "membership", "Keep voters from becoming a new hub"),
     "withheld_packages": Action("0.5.0", "names", "Review the withheld upstream packages"),

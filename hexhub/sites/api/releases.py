@@ -9,7 +9,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.actions import secret_scanning
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import downloads, owners, quotas
+from hexhub.domain.catalog import downloads, owners, public_packages
 from hexhub.domain.core import validation
 from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import (
@@ -28,7 +28,7 @@ from hexhub.http import bodies, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sandbox.secret_scan.scanner import ScanResult
-from hexhub.schema import PUBLIC, Package, Quota
+from hexhub.schema import PUBLIC, Package
 from hexhub.sites.api import access, approvals as api_approvals, render, upstream
 from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
@@ -215,7 +215,7 @@ async def _publish(
 def _check_candidate(call: Call, read: Tarball, *, new: bool) -> Candidate:
     with call.hub.store.view() as view:
         if new:  # first, or the publisher would correct metadata that only a public package needs
-            quotas.require_new_packages(view.get(Quota, repository(call)))
+            public_packages.check_new(view, repository(call))
         vendors = upstreams.vendors_of(view, repository(call))
     return candidates.check(read, repository(call), new=new, vendors=vendors)
 

@@ -745,6 +745,7 @@ ADMINISTRATION = {
     "GET /live": expect(OPERATOR),
     "POST /checks": expect(OPERATOR),
     "GET /repositories": expect(OPERATOR),
+    "POST /repositories/public-packages": expect(OPERATOR, fields={"choice": "allow"}),
     "POST /repositories/quota": expect(OPERATOR, fields={"repository": "acme"}),
     "GET /packages": expect(OPERATOR),
     "GET /packages/{repository}/{name}": expect(OPERATOR),

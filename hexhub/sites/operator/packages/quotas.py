@@ -1,11 +1,13 @@
-"""The operator's routes for quotas of repositories."""
+"""The operator's routes for what repositories accept: quotas, and new public packages."""
 
 from __future__ import annotations
 
-from hexhub.domain.catalog import quotas
+from hexhub.domain.catalog import public_packages, quotas
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Quota
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC, Package, Quota
+from hexhub.schema.public_packages import ALLOW, REFUSE
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.framework.specs import Spec
@@ -14,6 +16,7 @@ routes = Routes(operator_pipeline)
 
 QUOTA = """{repository: str, bytes: int|null, used_bytes: int, packages: int|null,
     used_packages: int, updated_at: time}"""
+PUBLIC_PACKAGES = "{allowed: bool, is_default: bool, has_packages: bool}"
 
 
 def _shown(quota: Quota) -> dict[str, object]:
@@ -52,3 +55,24 @@ async def remove(call: Call) -> object:
     repository = call.path["repository"]
     await call.hub.store.transact(quotas.remove, operator_origin(call), repository, call.now)
     return {"repository": repository}
+
+
+@routes.get("/public-packages", allow=READ)
+@Spec(returns=PUBLIC_PACKAGES)
+async def show_public_packages(hub: Hub) -> object:
+    """Whether the hub accepts new public packages, and whether it has any."""
+    with hub.store.view() as view:
+        return {
+            "allowed": public_packages.is_allowed(view),
+            "is_default": public_packages.choice(view) is None,
+            "has_packages": next(view.scan(Package, PUBLIC), None) is not None,
+        }
+
+
+@routes.put("/public-packages", allow=WRITE)
+@Spec(returns="{allowed: bool}")
+async def choose_public_packages(call: Call, *, allowed: bool) -> object:
+    """Allow or refuse new public packages. Existing ones receive releases either way."""
+    choice = ALLOW if allowed else REFUSE
+    await call.hub.store.transact(public_packages.put, operator_origin(call), choice, call.now)
+    return {"allowed": allowed}

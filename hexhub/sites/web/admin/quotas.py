@@ -1,17 +1,14 @@
-"""The repository quota form, and the button for private packages only."""
+"""The repository quota form."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.catalog import quotas
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.sizes import describe_size, parse_size
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Quota
-from hexhub.sites.web.common import form_errors, lockouts, pages, return_paths
+from hexhub.sites.web.common import form_errors, lockouts
 from hexhub.sites.web.common.form_pipelines import form_text
 
 DIGITS_MAX = 9
@@ -36,19 +33,6 @@ async def put(call: Call) -> dict[str, str]:
         return {"repository": NO_REPOSITORY}
     form_errors.warn_of_digit_groups(form_text(call, "mebibytes"))
     return {}
-
-
-def accepts_public_packages(call: Call) -> bool:
-    """Whether a page offers `allow_private_only`."""
-    with call.hub.store.view() as view:
-        return not quotas.is_private_only(view.get(Quota, PUBLIC))
-
-
-async def allow_private_only(call: Call) -> StreamResponse:
-    """Refuse new public packages, and return to the page of the button."""
-    await call.hub.store.transact_in_thread(quotas.allow_private_only, call.origin, call.now)
-    message = "The hub now refuses new public packages. You can change this under Repositories."
-    return pages.redirect(return_paths.requested(call), message=message)
 
 
 def _size(call: Call) -> int | None:

@@ -8,13 +8,14 @@ from dataclasses import replace
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import orphaned_packages
-from hexhub.domain.catalog import owners
+from hexhub.domain.catalog import owners, public_packages
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, Membership, Organization, Package, Quota
+from hexhub.schema.public_packages import ALLOW
 from hexhub.services.search import Query
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.admin import pipeline, quotas, usage
@@ -36,16 +37,24 @@ async def list_repositories(call: Call) -> StreamResponse:
 @routes.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
 async def put_quota(call: Call) -> StreamResponse:
     """Set or remove the quota of a repository."""
-    if call.body.get("act") == "private_only":
-        return await quotas.allow_private_only(call)
     errors = await quotas.put(call)
     return await _listing(call, errors) if errors else pages.redirect("/admin/repositories")
+
+
+@routes.post("/repositories/public-packages", allow=pipeline.WRITE_ACCESS)
+async def choose_public_packages(call: Call) -> StreamResponse:
+    """Allow or refuse new public packages."""
+    choice = form_text(call, "choice")
+    await call.hub.store.transact(public_packages.put, call.origin, choice, call.now)
+    result = "accepts" if choice == ALLOW else "refuses"
+    return pages.redirect("/admin/repositories", message=f"The hub {result} new public packages.")
 
 
 async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
     sums = await usage.sums(call.hub)
     with call.hub.store.view() as view:
         names = [PUBLIC, *(each.name for each in view.scan(Organization))]
+        accepts_public_packages = public_packages.is_allowed(view)
         rows = [
             {
                 "name": name,
@@ -65,7 +74,7 @@ async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         found=part,
         pager_of=pager,
         public=PUBLIC,
-        accepts_public_packages=quotas.accepts_public_packages(call),
+        accepts_public_packages=accepts_public_packages,
         errors=errors,
     )
 

@@ -8,13 +8,14 @@ from aiohttp.web import StreamResponse
 
 from cluster import Transaction
 from hexhub.domain.accounts import first_run_tokens, organizations, sessions, users
-from hexhub.domain.catalog import quotas
+from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import validation
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import User
+from hexhub.schema.public_packages import ALLOW
 from hexhub.sites.web.common import browser_sessions, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
@@ -51,8 +52,8 @@ def _initialize(tx: Transaction, call: Call, hashed: str | None) -> User:
     origin = replace(call.origin, actor=Actor(user=user))
     if name := form_text(call, "organization").strip():
         organizations.create(tx, origin, name, user.username, now)
-    if form_text(call, "private_only"):
-        quotas.allow_private_only(tx, origin, now)
+    if form_text(call, "public_packages"):
+        public_packages.put(tx, origin, ALLOW, now)
     return user
 
 

@@ -22,6 +22,7 @@ EXPORTED = {
     s.Rule: (),
     s.SsoExemption: (),
     "notice": (),
+    "public_packages": (),
     "sso_requirement": (),
 }
 """With the fields that a round trip does not preserve, besides `created_at` and `updated_at`."""
@@ -40,6 +41,7 @@ UNREPORTED = {
         s.SessionUse,
         s.SpentToken,
         s.Token,
+        "groups_claim_seen",
         "hashing_key",
     ),
     "the mirror's cache": (
