@@ -59,6 +59,14 @@ async def hub(tmp_path: Path, serving_mode: str) -> AsyncIterator[TestHub]:
 
 
 @pytest.fixture
+async def new_hub(tmp_path: Path) -> AsyncIterator[TestHub]:
+    """An empty hub that refuses new public packages, as a real one does."""
+    async with hubs.running(tmp_path, allow_public=False) as running:
+        yield running
+        assert not running.faults, running.faults[0]
+
+
+@pytest.fixture
 async def mara(hub: TestHub) -> Person:
     """A user with a key for the API and all repositories."""
     return await hub.user("mara")

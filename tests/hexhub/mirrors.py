@@ -15,6 +15,7 @@ from tests.hexhub import faults, hubs
 from tests.hexhub.faults import Faults
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 
 @dataclass(frozen=True)
@@ -38,6 +39,15 @@ class Pair:
         response = await self.author.publish(body)
         assert response.status in (200, 201), response.body
         return body
+
+    async def cache_names(self) -> None:
+        """Store the upstream's current names, which the first request for a package needs."""
+        mirror = self.hub.hub.mirror
+        await mirror.verified.entries("names", self.hub.hub.now())
+        await eventually(
+            lambda: not mirror.cache.under_way and not mirror.cache.storer.writer.pending
+        )
+        await mirror.index.flush()
 
     def shorten_wait(self) -> None:
         """Wait only a second for an upstream that the test makes unresponsive."""

@@ -9,7 +9,7 @@ from dataclasses import replace
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.monitoring.findings.finding import Finding
-from hexhub.monitoring.findings.upgrade import ACTIONS
+from hexhub.monitoring.findings.upgrade import ACTIONS, UNDETECTABLE
 
 
 def review_actions(options: Options, found: list[Finding], skipped: set[str]) -> Iterator[Finding]:
@@ -20,6 +20,9 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
     applicable = {name for name, each in ACTIONS.items() if release_order(each.release) > first}
     found = [each if each.action in applicable else replace(each, action="") for each in found]
     yield from found
+    for release, message in UNDETECTABLE.items():
+        if release_order(release) > first:
+            yield Finding("defaults", "ok", message)
     needed = {"schema", *(each.check for each in ACTIONS.values())}
     if checks := ", ".join(sorted(incomplete & needed)):
         message = f"actions may be missing, because these checks did not complete: {checks}"

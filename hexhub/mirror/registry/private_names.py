@@ -29,6 +29,7 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.hosted_copies import HostedCopies
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.toolchains import elixir_docs
 from hexhub.schema import (
     PUBLIC,
     AllowedName,
@@ -49,6 +50,8 @@ ABSENCE_RECHECK = timedelta(seconds=10)
 """Unknown names revalidate the list at most this often."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
+UNLISTED_DOCS = frozenset({*elixir_docs.APPLICATIONS, "hex"})
+"""hex.pm has their documentation, but no package."""
 CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
 """The tables that `package_sources` reads."""
 
@@ -138,7 +141,9 @@ class PrivateNames:
         if is_hosted or await self.is_known_elsewhere(name):
             if name not in (await self._files.entries("names"))[1]:
                 raise NotFound
-        elif not (path and index.get(path)) and await self._is_absent(name):
+        elif path and (index.get(path) or name in UNLISTED_DOCS):
+            return
+        elif await self._is_absent(name):
             raise NotFound
 
     async def _is_absent(self, name: str) -> bool:

@@ -40,6 +40,12 @@ ACTIONS = {
     "unreadable_values": Action("0.2.0", "encryption", "Repair values that cannot be decrypted"),
     "narrowed_keys": Action("0.1.0", "keys", "Review the organization keys that lost access"),
 }
+UNDETECTABLE = {
+    "0.12.0": "since 0.12.0, `hexhub check` fails at high (--fail none only reports) and for unchecked "
+    "releases (--third-party, --allow-incomplete), reading email addresses needs a key, and a missing "
+    "groups claim removes roles (HEXHUB_OIDC_MISSING_GROUPS=keep)",
+}
+"""Changed defaults that affect clients or the provider, which no check can observe."""
 
 
 def check_schema(state: dict[str, Any]) -> Finding:

@@ -1843,7 +1843,7 @@ paths:
           type: string
       - name: allow_incomplete
         in: query
-        description: Return 200 instead of 503 if an upstream outage leaves the check incomplete.
+        description: Return 200 instead of 503 if an unavailable or disabled upstream leaves the check incomplete.
         schema:
           type: boolean
       - name: file
@@ -2267,7 +2267,7 @@ paths:
           type: string
       - name: allow_incomplete
         in: query
-        description: Return 200 instead of 503 if an upstream outage leaves the check incomplete.
+        description: Return 200 instead of 503 if an unavailable or disabled upstream leaves the check incomplete.
         schema:
           type: boolean
       - name: file
@@ -8021,6 +8021,12 @@ components:
           type: array
           items:
             type: string
+        as_of:
+          description: When the upstream last confirmed the oldest stale entry.
+          type:
+          - string
+          - 'null'
+          format: date-time
         not_judged:
           type: array
           items:
@@ -8121,6 +8127,12 @@ components:
           type: array
           items:
             type: string
+        as_of:
+          description: When the upstream last confirmed the oldest stale entry.
+          type:
+          - string
+          - 'null'
+          format: date-time
         not_judged:
           type: array
           items:

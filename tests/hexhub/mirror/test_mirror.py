@@ -144,10 +144,11 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
         await gate.wait()
         await keep(objects)
 
-    monkeypatch.setattr(storage, "keep_many", slowly)
-    monkeypatch.setattr("hexhub.mirror.cache.object_writer.PENDING_MAX", 2)
     body = await pair.publish("pine", "1.0.0")
     await pair.publish("oak", "1.0.0")
+    await pair.cache_names()
+    monkeypatch.setattr(storage, "keep_many", slowly)
+    monkeypatch.setattr("hexhub.mirror.cache.object_writer.PENDING_MAX", 2)
     assert (await pair.get("/packages/pine")).status == 200
     assert (await pair.get(TARBALL)).body == body
     waiting = asyncio.create_task(pair.get("/packages/oak"))
@@ -236,6 +237,7 @@ async def test_a_tarball_with_a_wrong_checksum_is_never_served(pair: Pair, fault
 
 async def test_a_transient_failure_is_retried_within_the_request(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
+    await pair.cache_names()
     pair.between.fault, pair.between.times = "502", 2
     assert (await pair.get("/packages/pine")).status == 200
     assert pair.between.requests["/packages/pine"] == 3
@@ -293,6 +295,7 @@ async def test_a_package_of_another_repository_under_a_good_signature_is_refused
     assert (await pair.author.publish(body, repository="acme")).status == 201
     private = (await pair.author.get("/repos/acme/packages/pine")).body
     pair.between.replayed["/packages/pine"] = private
+    pair.between.replayed["/names"] = b"unreadable"  # or the name would not be sent at all
     assert (await pair.get("/packages/pine")).status == 502
 
 
@@ -336,6 +339,7 @@ async def test_a_request_for_an_unlisted_release_refreshes_the_registry_entry(pa
 
 
 async def test_not_found_is_cached_for_30_seconds(pair: Pair) -> None:
+    pair.between.replayed["/names"] = b"unreadable"  # or the name would not be sent at all
     for _ in range(3):
         assert (await pair.get("/packages/pine")).status == 404
     assert pair.between.requests["/packages/pine"] == 1
@@ -376,7 +380,7 @@ async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
         assert mirrored.under_way == 0
         assert any("Retry-After" in response.headers for response in answers) == (minute == 0)
     probes = pair.between.requests["/public_key"]
-    assert probes <= 2  # aiohttp repeats a request once after a reset
+    assert probes <= 4  # for packages and for lists, and aiohttp repeats a request after a reset
     assert pair.between.total - probes < 60
 
 

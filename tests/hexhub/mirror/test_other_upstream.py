@@ -49,8 +49,15 @@ async def test_a_closed_hub_is_mirrored_with_its_url_public_key_and_api_key(
     assert f"set UPSTREAM_PUBLIC_KEY_FILE={pem} " in done.out
     settings |= {"upstream_enabled": "true", "upstream_public_key_file": str(pem)}
     async with hubs.running(tmp_path / "hub", **settings) as hub:
+        mara = await hub.user("mara")
         for path in ("/packages/pine", "/repo/packages/pine", "/api/packages/pine"):
-            assert (await hub.nobody.get(path)).status == 200, path
+            assert (await mara.get(path)).status == 200, path
+            assert (await hub.nobody.get(path)).status in (401, 404), path
+        assert (await mara.get("/tarballs/pine-1.0.0.tar")).body == package("pine")
+        refused = await hub.nobody.get("/tarballs/pine-1.0.0.tar", User_Agent="Hex/2.5.0")
+        assert refused.status == 404
+        assert "HEXHUB_ANONYMOUS_READ" in refused.headers["x-hex-message"]
+    async with hubs.running(tmp_path / "hub", anonymous_read="true", **settings) as hub:
         assert (await hub.nobody.get("/tarballs/pine-1.0.0.tar")).body == package("pine")
 
 

@@ -135,7 +135,7 @@ async def test_a_reload_enables_and_disables_sso(hub: hubs.TestHub, tmp_path: Pa
     assert (found.client_secret, found.name) == ("secret", "Acme")
     assert found.scopes == ("openid", "email", "groups")
     assert (found.groups_claim, found.required_group) == ("roles", "staff")
-    assert found.missing_means_none
+    assert found.missing_groups == "none"
     assert (found.recheck, found.grace) == (timedelta(hours=2), timedelta())
     assert "secret" not in repr(found)
     assert not found.offline_access

@@ -29,12 +29,12 @@ async def test_metrics_count_responses_requests_and_refusals(pair: Pair) -> None
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     await pair.get("/packages/pine")
-    await pair.get("/packages/nothing_at_all")
+    await pair.get("/docs/pine-1.0.0.tar.gz")
     text = (await pair.get("/metrics")).body.decode()
     for line in (
         'hexhub_mirror_answers_total{state="hit"} 1.0',
         'hexhub_mirror_answers_total{state="miss"} 1.0',
-        'hexhub_mirror_upstream_requests_total{result="ok"} 1.0',
+        'hexhub_mirror_upstream_requests_total{result="ok"} 2.0',
         'hexhub_mirror_upstream_requests_total{result="missing"} 1.0',
         'hexhub_mirror_circuit{state="closed"} 1.0',
     ):

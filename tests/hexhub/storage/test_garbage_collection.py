@@ -52,7 +52,8 @@ async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
     assert not old.exists()
     for body in (package("acorn"), docs(), mirrored, b"upload in progress"):
         assert path_of(folder, body).exists()
-    assert await metric(hub, "hexhub_storage_gc_deleted_total") == 1
+    # The other object is the upstream's name list from before oak.
+    assert await metric(hub, "hexhub_storage_gc_deleted_total") == 2
 
 
 def set_free_space(monkeypatch, hub, free):

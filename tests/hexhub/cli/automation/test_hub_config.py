@@ -28,7 +28,7 @@ def secret_file(tmp_path: Path) -> None:
 
 @pytest.fixture
 async def node(tmp_path: Path, transport: str) -> AsyncIterator[Node]:
-    async with operated(tmp_path / "node", transport) as opened:
+    async with operated(tmp_path / "node", transport, allow_public=False) as opened:
         for name in PEOPLE:
             await opened.hub.user(name)
         yield opened
@@ -188,6 +188,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
 ) -> None:
     """Also a new one, where nobody has an account and no package is there."""
     mara = await node.hub.key("mara", "api")
+    await node("package", "public", "allow")
     assert (await mara.publish(package("acorn"))).status == 201
     policy = write_config(tmp_path, '{"visibility": "public"}', "policy.json")
     for line in BY_HAND:
@@ -202,7 +203,7 @@ async def test_an_export_reproduces_the_configuration_on_a_new_hub(
     }
     variable = re.search(r"HOOK_ACME_\d+", text)
     assert variable is not None
-    async with operated(tmp_path / "new", transport) as new:
+    async with operated(tmp_path / "new", transport, allow_public=False) as new:
         applied = await new("apply", "-f", write_config(tmp_path, text), **{variable[0]: CHAT})
         assert applied.code == 0, applied.err
         assert await exported(new) == text

@@ -193,7 +193,7 @@ async def test_cache_commands_select_the_upstream(world):
     await world.fetch()
     assert await value(world.node, "mirror", "list") == []
     assert (await world.node("mirror", "evict", "oban_pro", "--upstream", "other")).code == 3
-    assert len(await value(world.node, "mirror", "verify", "--upstream", "oban")) == 2
+    assert len(await value(world.node, "mirror", "verify", "--upstream", "oban")) == 3
     assert len(await value(world.node, "mirror", "evict", "oban_pro", "--upstream", "oban")) == 2
 
 

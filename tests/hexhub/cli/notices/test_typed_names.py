@@ -376,7 +376,7 @@ OTHER_COMMANDS = {
         backup create, backup list, backup verify, backup restore, check, completion, config init,
         health, help, import static, import phoenix, import hub, login, logout, mirror key,
         mirror export, mirror import, mirror source remove, mirror source evict, network block,
-        network unlimit, network forget, package export, publish, verify, mirror set, mirror unset""",
+        network unlimit, network forget, package export, package public, publish, verify, mirror set, mirror unset""",
     "takes a generated ID": """client remove, webhook test, webhook log, webhook resend, webhook switch,
         webhook secret, webhook remove, job attach, job stop, publisher remove""",
     "names a cluster member": """cluster join, cluster remove, cluster promote, cluster demote,

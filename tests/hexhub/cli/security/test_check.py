@@ -40,7 +40,9 @@ async def check(node: Node, folder: Path, lock: bytes, *options: str) -> Output:
 
 async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_path: Path) -> None:
     bad, good = mix_lock({"acorn": "1.0.0"}), mix_lock({"acorn": "1.2.0"})
-    reported = await check(node, tmp_path, bad)
+    by_default = await check(node, tmp_path, bad)
+    assert (by_default.code, "--fail none" in by_default.err) == (REFUSED, True)
+    reported = await check(node, tmp_path, bad, "--fail", "none")
     assert reported.code == 0
     assert reported.out.startswith("1 of 1 release in mix.lock has findings\n\nhigh: acorn 1.0.0\n")
     assert "\\x1b]0;owned\\x07 leaks" in reported.out

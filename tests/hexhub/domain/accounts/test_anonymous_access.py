@@ -22,6 +22,6 @@ def test_other_files_only_pass_the_setting_on():
     }
     assert found == {
         ("backup/restoring/access.py", '"ANONYMOUS_READ": settings.anonymous_read,'),
-        ("hub.py", "return anonymous_access.BY_SETTING[self.access_settings.anonymous_read]"),
+        ("hub.py", "access = anonymous_access.BY_SETTING[self.access_settings.anonymous_read]"),
         ("node/reloading.py", "anonymous_read=config.anonymous_read,"),
     }

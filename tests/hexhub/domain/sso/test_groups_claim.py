@@ -36,15 +36,13 @@ def test_a_malformed_claim_leaves_the_groups_unknown(value):
 
 @pytest.mark.parametrize("mark", [{"hasgroups": True}, {"_claim_names": {"groups": "src1"}}])
 def test_a_group_overage_is_never_treated_as_no_groups(mark):
-    found = interpret_missing(mark, "groups", answered=True, means_none=True)
-    assert found.names is None
+    found = interpret_missing(mark, "groups", answered=True)
+    assert (found.names, found.is_missing) == (None, False)
     assert "too many groups" in found.why
 
 
 def test_a_missing_claim_means_no_groups_only_after_a_provider_response():
-    assert interpret_missing({}, "groups", answered=True, means_none=True) == Groups(())
-    assert interpret_missing({}, "groups", answered=False, means_none=True).names is None
-    assert (
-        "HEXHUB_OIDC_GROUPS_CLAIM"
-        in interpret_missing({}, "groups", answered=True, means_none=False).why
-    )
+    missing = interpret_missing({}, "groups", answered=True)
+    assert missing.is_missing
+    assert not interpret_missing({}, "groups", answered=False).is_missing
+    assert "HEXHUB_OIDC_GROUPS_CLAIM" in missing.why

@@ -83,6 +83,7 @@ async def test_an_upstream_fetch_propagates_the_trace_and_request_id(
     pair: Pair, exported: InMemorySpanExporter
 ) -> None:
     await pair.publish("moss", "1.0.0")
+    await pair.cache_names()
     exported.clear()
     response = await pair.get("/packages/moss", X_Request_Id=ID)
     assert response.status == 200

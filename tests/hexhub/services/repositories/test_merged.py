@@ -61,7 +61,7 @@ async def test_hosted_entries_are_identical_in_both_repositories(pair: Pair) -> 
 
 async def test_the_merged_repository_supports_conditional_requests(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
-    for path in ("/repo/packages/pine", "/repo/names", "/repo/versions"):
+    for path in ("/repo/names", "/repo/packages/pine", "/repo/versions"):
         first = await pair.get(path)
         assert (await pair.get(path, if_none_match=first.headers["ETag"])).status == 304
         assert first.headers["X-Cache"] == "MISS"

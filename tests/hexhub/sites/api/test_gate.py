@@ -39,14 +39,21 @@ async def status(who, project):
     return (await who.put(f"{PROJECTS}/{project}/lock?fail=low", data=AFFECTED)).status
 
 
-async def test_unknowable_dependencies_pass_unless_an_advisory_is_stored(hub):
+async def test_unknowable_dependencies_pass_only_if_declared_or_waived(hub):
     lock = mix_lock(
         {"acorn": "1.0.0"},
         '"paid": {:hex, :paid, "1.0.0", "", [:mix], [], "Some-Vendor.io"}',
         '"fork": {:git, "https://example.org/fork.git", "0123abc", []}',
     )
-    response = await hub.nobody.post("/api/check?fail=low", data=lock)
-    assert (response.status, response.value["outcome"]) == (200, "passed")
+    path = "/api/check?fail=low"
+    undeclared = await hub.nobody.post(f"{path}&allow_incomplete=true", data=lock)
+    assert undeclared.status == 403
+    assert "--third-party Some-Vendor.io" in undeclared.value["message"]
+    path += "&third_party=Some-Vendor.io"
+    unwaived = await hub.nobody.post(path, data=lock)
+    assert (unwaived.status, "HEXHUB_UPSTREAM_ENABLED" in unwaived.value["message"]) == (503, True)
+    response = await hub.nobody.post(f"{path}&allow_incomplete=true", data=lock)
+    assert (response.status, response.value["outcome"]) == (200, "incomplete")
     reasons = {each["package"]: each["reason"] for each in response.value["not_checked"]}
     assert reasons == {"acorn": "no_upstream", "paid": "other_repository", "fork": "git"}
     await put(hub, advisory())
@@ -193,7 +200,8 @@ async def test_private_packages_never_pass_without_access(hub, mara):
 
 async def test_third_party_lists_the_only_repositories_that_are_skipped(hub, mara):
     for caller, repository, query, expected in (
-        (mara, "oban", "", 200),
+        (mara, "oban", "", 403),
+        (mara, "oban", "third_party=oban", 200),
         (mara, "oban", "third_party=", 403),
         (mara, "oban", "thirdparty=", 400),
         (mara, "hexpm:beta", "", 403),
@@ -228,9 +236,9 @@ async def test_third_party_requires_access_to_the_packages_of_a_rebar_lock(mara)
     path = "/api/orgs/acme/projects/shop"
     lock = b'[{<<"ledger">>,{pkg,<<"ledger">>,<<"1.0.0">>},0}].\n'
     for query, expected, outcome in (
-        ("", 200, "passed"),
+        ("", 503, "incomplete"),
         ("third_party=", 403, "incomplete"),
-        ("third_party=hexpm", 200, "passed"),
+        ("third_party=hexpm&allow_incomplete=true", 200, "incomplete"),
     ):
         assert (await mara.put(f"{path}/lock?fail=high&{query}", data=lock)).status == expected
         assert (await mara.get(path)).value["outcome"] == outcome

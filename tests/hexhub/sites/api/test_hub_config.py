@@ -8,6 +8,7 @@ import pytest
 
 from tests.hexhub.hubs import Person, TestHub
 
+UNCHANGED = {"public_packages": "allow"}
 PATH = "/api/admin/configuration"
 CHAT = "https://hooks.slack.com/services/T0/B0/abcdef"
 FILE = b"""\
@@ -32,7 +33,7 @@ async def test_a_pull_request_plans_and_a_merge_applies(hub: TestHub, pipeline: 
         "member acme mara",
         "hook acme chat",
     ]
-    assert (await pipeline.get(PATH)).value == {}
+    assert (await pipeline.get(PATH)).value == UNCHANGED
 
     seen = {"If-Match": planned.headers["ETag"]}
     applied = await pipeline.put(PATH, data=FILE, headers=seen)
@@ -71,14 +72,14 @@ async def test_an_invalid_configuration_is_422_and_changes_nothing(
 ) -> None:
     refused = await pipeline.put(PATH, data=data)
     assert (refused.status, message in json.dumps(refused.value)) == (422, True), refused.value
-    assert (await pipeline.get(PATH)).value == {}
+    assert (await pipeline.get(PATH)).value == UNCHANGED
 
 
 async def test_an_invalid_boolean_parameter_is_400_and_changes_nothing(pipeline: Person) -> None:
     for name in ("plan", "prune"):
         refused = await pipeline.put(f"{PATH}?{name}=maybe", data=b"rules: [deny oak]")
         assert (refused.status, refused.errors) == (400, {name: "must be true or false"})
-    assert (await pipeline.get(PATH)).value == {}
+    assert (await pipeline.get(PATH)).value == UNCHANGED
 
 
 async def test_an_api_key_cannot_create_a_hub_key(hub: TestHub, pipeline: Person) -> None:

@@ -41,7 +41,7 @@ async def test_a_package_response_has_the_documented_fields(hub: TestHub, mara: 
     assert retired.status == 204
     await mara.publish(package("acorn", "1.1.0-rc.1", description="Oak helpers", licenses=["MIT"]))
     await _download(hub, "acorn", "1.0.0", {3: 9, 30: 71, 300: 40})
-    value = (await hub.nobody.get("/api/packages/acorn")).value
+    value = (await mara.get("/api/packages/acorn")).value
     dates = [value.pop("inserted_at"), value.pop("updated_at")]
     dates += [release.pop("inserted_at") for release in value["releases"]]
     assert dates[0] == dates[3]
@@ -165,7 +165,7 @@ async def test_a_release_response_has_the_documented_fields(
     assert published.headers["Location"] == "/api/packages/acorn/releases/1.0.0"
     await full_mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
     await _download(hub, "acorn", "1.0.0", {1: 100, 2: 20, 0: 7})
-    shown = (await hub.nobody.get("/api/packages/acorn/releases/1.0.0")).value
+    shown = (await full_mara.get("/api/packages/acorn/releases/1.0.0")).value
     expected = {
         "version": "1.0.0",
         "checksum": hashlib.sha256(tarball).hexdigest(),
@@ -338,12 +338,12 @@ async def test_an_owner_response_has_the_documented_fields(hub: TestHub, mara: P
     await hub.user("otto")
     await mara.publish(package("acorn"))
     await mara.put("/api/packages/acorn/owners/otto", {"level": "maintainer"})
-    value = (await hub.nobody.get("/api/packages/acorn/owners")).value
+    value = (await mara.get("/api/packages/acorn/owners")).value
     assert [(owner["username"], owner["level"]) for owner in value] == [
         ("mara", "full"),
         ("otto", "maintainer"),
     ]
-    one = (await hub.nobody.get("/api/packages/acorn/owners/otto@example.org")).value
+    one = (await mara.get("/api/packages/acorn/owners/otto@example.org")).value
     assert one == value[1]
     assert one == {
         "username": "otto",

@@ -110,8 +110,9 @@ async def test_an_invalid_registration_is_422(
 async def test_a_user_is_found_by_name_and_public_address(
     hub: TestHub, mara: Person, who: str
 ) -> None:
-    response = await hub.nobody.get(f"/api/users/{who}")
+    response = await mara.get(f"/api/users/{who}")
     assert (response.status, response.value["username"]) == (200, "mara")
+    assert (await hub.nobody.get(f"/api/users/{who}")).status == (404 if "." in who else 200)
     assert (await mara.get(f"/api/users/{who}/test")).value["username"] == "mara"
 
 

@@ -252,7 +252,7 @@ async def test_eviction_between_pages_skips_no_other_file(pair):
         assert (await root.post(f"{API}/mirror/evict", {"path": found[-1]})).status == 200
         link = re.search("<(.+)>", response.headers.get("Link", ""))
         url = link and urljoin(url, link[1])
-    assert found == ["packages/aaa", "packages/bbb", "packages/ccc"]
+    assert found == ["names", "packages/aaa", "packages/bbb", "packages/ccc"]
 
 
 async def test_read_routes_change_only_bookkeeping_tables(hub, root):

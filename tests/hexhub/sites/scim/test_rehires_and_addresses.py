@@ -34,7 +34,7 @@ async def test_a_rehire_with_a_new_login_is_reactivated_without_the_earlier_grou
 
 
 @pytest.mark.parametrize("source", ["scim", "sso", "unlinked", "password"])
-async def test_anonymous_visitors_cannot_read_a_directory_address(directory, source):
+async def test_anonymous_visitors_cannot_read_an_address(directory, source):
     hub, address = directory.hub, "mara@acme.example"
     if source == "scim":
         await directory.add("mara", "subject")
@@ -46,14 +46,14 @@ async def test_anonymous_visitors_cannot_read_a_directory_address(directory, sou
         await operate(hub, identities.unlink, "mara")
     key = await hub.key("mara", "api")
     assert (await key.publish(packages.package("acorn", "1.0.0"))).status == 201
-    package, is_public = "/api/packages/acorn", source == "password"
+    package = "/api/packages/acorn"
 
     below = ("", "/releases/1.0.0", "/owners", "/owners/mara")
     for path in ("/api/users/mara", *(package + each for each in below)) * 2:
         assert address.encode() in (await key.get(path)).body, path
         anonymous = await hub.nobody.get(path)
-        assert (anonymous.status, address.encode() in anonymous.body) == (200, is_public), path
+        assert (anonymous.status, address.encode() in anonymous.body) == (200, False), path
     for path in (f"/api/users/{address}", f"{package}/owners/{address}"):
         assert (await key.get(path)).status == 200
-        assert (await hub.nobody.get(path)).status == (200 if is_public else 404)
-    assert (address in (await Browser(hub).get("/users/mara")).text) == is_public
+        assert (await hub.nobody.get(path)).status == 404
+    assert address not in (await Browser(hub).get("/users/mara")).text

@@ -312,8 +312,8 @@ topics:
   clients#check-sign-out-or-undo-the-setup: >-
     go back to using hex.pm directly,
     remove the profile, remove configuration from a laptop, clean up my machine, reset client
-  operations/production#turn-off-public-publishing: >-
-    private packages only, prevent public packages, public by accident
+  operations/production#allow-public-packages: >-
+    turn off public publishing, private packages only, prevent public packages, public by accident
   package-rules#dependency-policies: organization policy, client-side policy
   developers: >-
     getting started, quick start, fetch a private package, install a package, add a dependency,

@@ -7,12 +7,9 @@ import re
 import pytest
 
 from hexhub.domain.accounts import first_run_tokens
-from hexhub.domain.catalog import quotas
-from hexhub.domain.core.audit import OPERATOR
-from hexhub.schema import Quota
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.packages import crafted, docs, metadata, package
+from tests.hexhub.packages import docs, package
 from tests.support.polling import eventually
 
 PASSWORD = "a good password"
@@ -80,25 +77,6 @@ async def test_the_checklist_disappears_with_its_last_step(tmp_path):
         await eventually(is_hidden, "the first backup")
 
 
-@pytest.mark.parametrize("page", ["/admin", "/admin/repositories"])
-async def test_a_button_turns_off_public_publishing(hub, mara, page):
-    root, button = await administrator(hub), "Allow private packages only"
-    await hub.organization("acme", mara)
-    await hub.hub.store.transact(quotas.put, OPERATOR, "hexpm", 123_456, None, hub.hub.now())
-    shown = await root.get(page)
-    (form,) = [each for each in shown.forms() if each.fields.get("act") == "private_only"]
-
-    assert (await root.post(form.action, form.fields)).location == page
-
-    assert (button in shown.text, button in (await root.get(page)).text) == (True, False)
-    assert "--organization NAME" in (await mara.publish(package("oak"))).value["errors"]["quota"]
-    proprietary = crafted(metadata("oak", licenses=["Proprietary"]))
-    assert list((await mara.publish(proprietary)).errors) == ["quota"]
-    assert (await mara.publish(proprietary, repository="acme")).status == 201
-    with hub.hub.store.view() as view:
-        assert view.get(Quota, "hexpm").bytes == 123_456
-
-
 async def test_the_cache_limit_has_a_unit(hub):
     root, path = await administrator(hub), "/admin/upstream"
     for typed, shown in (("20 GiB", "20G"), ("1048576", "1M"), ("1500", "1500"), ("0", "0")):
@@ -108,7 +86,8 @@ async def test_the_cache_limit_has_a_unit(hub):
 
 
 @pytest.mark.parametrize("has_fields", [True, False])
-async def test_the_first_run_form_creates_a_private_organization(hub, has_fields):
+async def test_the_first_run_form_creates_a_private_organization(new_hub, has_fields):
+    hub = new_hub
     token = first_run_tokens.issue(
         hub.hub.keys.hashing_key, hub.hub.node.status().cluster, hub.hub.now()
     )
@@ -122,7 +101,7 @@ async def test_the_first_run_form_creates_a_private_organization(hub, has_fields
         assert (refused.status, "name is taken" in refused.text) == (422, True)
         await root.submit(refused, "/first-run", password=PASSWORD, organization=" Acme ")
     else:
-        await root.post("/first-run", account | {"token": token})
+        await root.post("/first-run", account | {"token": token, "public_packages": "on"})
 
     assert ("Create an organization" in await steps(root)) != has_fields
     assert ("/orgs/acme/invitations" in (await root.get("/admin")).text) == has_fields
