@@ -20,14 +20,15 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
     applicable = {name for name, each in ACTIONS.items() if release_order(each.release) > first}
     found = [each if each.action in applicable else replace(each, action="") for each in found]
     yield from found
-    for release, message in UNDETECTABLE.items():
-        if release_order(release) > first:
-            yield Finding("defaults", "ok", message)
     needed = {"schema", *(each.check for each in ACTIONS.values())}
     if checks := ", ".join(sorted(incomplete & needed)):
         message = f"actions may be missing, because these checks did not complete: {checks}"
         yield Finding("upgrade", "note", message, "run doctor again on a running, upgraded node")
-    elif count := len(list_outstanding(found)):
+        return
+    for release, message in UNDETECTABLE.items():
+        if release_order(release) > first:
+            yield Finding("defaults", "ok", message)
+    if count := len(list_outstanding(found)):
         fix = "complete them; docs/reference/upgrade-notes.md also lists those that doctor cannot detect"
         yield Finding("upgrade", "note", f"outstanding actions: {count}", fix)
     elif applicable:

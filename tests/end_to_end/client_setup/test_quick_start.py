@@ -41,7 +41,7 @@ VERIFY, _ = blocks(GUIDE, "Verify the installation")
 TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
 _, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
 (IN_CHECKOUT,) = set(re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text()))
-FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme&private_only=on"
+FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme"
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
 

@@ -60,7 +60,7 @@ def test_the_production_page_installs_a_hub_with_backups(hub):
         'curl -sS -H "Authorization: $KEY" -H "Content-Type: application/octet-stream" '
         "--data-binary @public.tar localhost:4000/api/publish"
     )
-    assert "quota" in refusal.stdout
+    assert "only private packages" in refusal.stdout
     *_, drill, doctor = hub.reports
     assert "acme" in drill
     assert "0 damaged" in drill

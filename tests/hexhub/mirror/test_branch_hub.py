@@ -378,6 +378,11 @@ async def test_misses_at_a_central_hub_do_not_suspend_its_cached_files(world):
         return Response(status=503, headers={"Retry-After": "120"})
 
     path, user = "/repo/tarballs/oak-1.0.0.tar", world.branch.hub.nobody
+    for number in range(2 * FAILURES_MAX):
+        world.upstream.publish(f"miss{number}", "1.0.0")
+    await world.advance(minutes=5)
+    for node in (world.central, world.branch):
+        await poll(node)
     assert (await world.central.hub.nobody.get(path)).status == 200
     world.upstream.outage = unavailable
     for number in range(2 * FAILURES_MAX):
@@ -400,8 +405,10 @@ async def test_the_procedure_in_the_manual_works_with_a_closed_hub(world, upstre
     done = await world.branch("mirror", "key", central.hub.hub.keys.fingerprint, **settings)
     settings |= dict(re.findall(r"set (\w+)=(\S+)", done.out))
     branch = await world.start("new", **{name.lower(): each for name, each in settings.items()})
-    assert (await branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
-    assert await gate(branch.hub.nobody, "oak", "1.1.0") == {"passed"}
+    mara = await branch.hub.user("mara")
+    assert (await mara.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
+    assert (await branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 404
+    assert await gate(mara, "oak", "1.1.0") == {"passed"}
 
 
 async def test_doctor_fails_if_the_central_hub_rejects_the_key(world):

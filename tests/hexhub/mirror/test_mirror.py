@@ -381,7 +381,9 @@ async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
         assert any("Retry-After" in response.headers for response in answers) == (minute == 0)
     probes = pair.between.requests["/public_key"]
     assert probes <= 4  # for packages and for lists, and aiohttp repeats a request after a reset
-    assert pair.between.total - probes < 60
+    lists = pair.between.requests["/names"]
+    assert lists < 30
+    assert pair.between.total - probes - lists < 60
 
 
 async def test_erlang_clients_get_no_retry_after_in_a_long_outage(pair: Pair) -> None:

@@ -128,9 +128,9 @@ async def test_a_refused_connection_opens_the_circuit_without_retries(
         mirror = pair.hub.hub.mirror
         assert mirror is not None
         assert mirror.upstream.circuit.state == "open"
-        assert mirror.upstream.results["failed"] == 1
+        assert mirror.upstream.results["failed"] == 2  # the name list and the package
         assert (await pair.get("/packages/larch")).status == 503
-        assert mirror.upstream.results["failed"] == 1
+        assert mirror.upstream.results["failed"] == 2
 
 
 async def _with_docs(pair: Pair, version: str, text: str) -> None:

@@ -53,8 +53,8 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
 
 async def test_miss_is_requested_while_revalidations_are_queued(tmp_path, upstream_keys):
     async with mirroring(tmp_path, upstream_keys, hexhub_upstream_connections="4") as pair:
-        await cache_all(pair)
         await pair.publish("pine", "1.0.0")
+        await cache_all(pair)
         before = pair.between.total
         pair.shorten_wait()
         pair.between.hold()

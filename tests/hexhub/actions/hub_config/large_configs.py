@@ -33,4 +33,6 @@ async def apply(hub: TestHub, value: object, **more: Any) -> int:
 
 def exported_config(hub: TestHub) -> object:
     with hub.hub.store.view() as view:
-        return config_items.to_builtins(hub_config.export_config(view))
+        exported = config_items.to_builtins(hub_config.export_config(view))
+    assert exported.pop("public_packages") == "allow"  # from the fixture
+    return exported

@@ -83,6 +83,7 @@ package publishing hexpm/acorn --secret-scan-ignore other/** --approvals 0 --no-
 retention remove acme
 retention remove hexpm/acorn
 quota set acme --packages 1
+package public refuse
 rules advisory low
 rules remove 'retired *'
 package release acme_*
@@ -329,7 +330,7 @@ async def test_an_export_names_only_the_exclusions_in_use(hubs):
         assert label in (await run(node, "export")).err
     printed = await run(node, "export --json")
     assert "note: the export omits this hub's signing key, accounts, " in printed.err
-    assert list(json.loads(printed.out)) == ["organizations", "hooks"]
+    assert list(json.loads(printed.out)) == ["organizations", "public_packages", "hooks"]
 
 
 async def test_a_preview_prints_only_the_changed_fields(hubs, tmp_path, upstream_keys):

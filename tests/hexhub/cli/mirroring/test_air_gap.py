@@ -518,8 +518,9 @@ async def test_add_and_export_replace_a_lost_object(world):
 async def test_add_needs_no_lists_unless_they_are_denied(world, status, code):
     await world.publish("oak")
     node = await world.hub()
+    world.between.fault, world.between.only = status, "/names"
     await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
-    world.between.fault = status
+    world.between.only = ""
     assert (await node("mirror", "add", "oak")).code == code
 
 

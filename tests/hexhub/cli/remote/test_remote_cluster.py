@@ -416,6 +416,7 @@ async def test_large_bodies_are_forwarded_in_both_directions(pair, tmp_path, mon
     tarball = package("large", text=os.urandom(1_500_000).hex())
     (tmp_path / "tarballs").mkdir()
     (tmp_path / "tarballs/large-1.0.0.tar").write_bytes(tarball)
+    await pair("package", "public", "allow")
     remaining = drop_responses(monkeypatch, pair.a, "/import/release")
     imported = await pair(
         "import", "static", tmp_path, "--repository=hexpm", "--user", "root", "--node", "b"

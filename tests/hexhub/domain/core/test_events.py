@@ -158,6 +158,7 @@ NOT_CHANGES = {
     "blocks.begin": "a part of a change",
     "blocks.end": "a part of a change",
     "blocks.update": "marks a deadline that has passed",
+    "missing_groups.record": "an observation of the provider",
     "reminders.send": "announces a deadline",
     "expiring_keys.notify_owners": "announces what nobody did",
     "keys.notify_owner": "follows from a change",

@@ -53,7 +53,7 @@ async def test_it_is_off_by_default(world):
     node = await world.start("hub")
     await run_tasks(node)
     assert (await status(node)).state == "off"
-    assert not world.upstream.requests
+    assert set(world.upstream.requests) <= {"/names"}
 
 
 async def test_used_packages_come_first_then_the_newest_releases(world, monkeypatch):

@@ -267,6 +267,7 @@ async def test_new_release_is_revalidated_for_a_day_and_confirmed_after_a_restar
             await poll(first, days=2, refresh=True)
             assert (await first.get(PINE)).body == await upstream_body(pair)
             await pair.publish("oak", "1.0.0")
+            await poll(first, minutes=5)
             hub.clock.ahead = timedelta()
             await first.get("/packages/oak")
             await poll(first, days=3, refresh=True)
@@ -284,7 +285,7 @@ async def test_upstream_without_lists_is_revalidated_and_rarely_polled(pair):
     await pair.get(PINE)
     for _ in range(10):
         await poll(pair, seconds=30, refresh=True)
-    assert pair.between.requests["/names"] == 1
+    assert pair.between.requests["/names"] == 2  # for the first package, and for the first poll
     assert (await pair.get(PINE)).headers["X-Cache"] != "HIT"
 
 

@@ -61,6 +61,7 @@ async def test_tls_marks_only_the_files_that_fail_the_signature(world):
 async def test_tls_retains_the_name_checksum_and_rollback_checks(world):
     node, files = await world.start("hub", **TLS), world.upstream.files
     world.upstream.enter(Phase.NO_RSA)
+    world.upstream.publish("oak", "1.0.0")
     files["/packages/oak"], files[TARBALL] = files[PINE], b"other content"
     world.upstream.publish("pine", "1.1.0")
     assert await statuses(node, PINE, "/packages/oak", TARBALL) == [200, 502, 502]

@@ -145,3 +145,16 @@ def test_an_invalid_smtp_url_error_omits_the_password(url: str) -> None:
 def test_an_invalid_sender_address_is_rejected(text: str) -> None:
     with pytest.raises(Malformed):
         mail_server.parse_sender(text)
+
+
+@pytest.mark.parametrize(
+    ("url", "start_tls"),
+    [
+        ("smtp://mara:secret@mail.example.org", True),
+        ("smtp://mara:secret@mail.example.org?tls=no", False),
+        ("smtp://mara:secret@127.0.0.1", None),
+        ("smtp://mail.example.org", None),
+    ],
+)
+def test_a_password_requires_tls_beyond_loopback(url, start_tls):
+    assert mail_server.parse(url).start_tls is start_tls

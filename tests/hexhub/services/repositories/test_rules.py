@@ -164,6 +164,8 @@ async def test_a_license_rule_blocks_an_upstream_release_on_every_route(pair: Pa
 
 async def test_license_rules_and_downloads_do_not_depend_on_the_api(pair):
     await pair.publish("pine", "1.0.0")
+    for number in range(5):
+        await pair.publish(f"oak{number}", "1.0.0")
     await rule(pair, "licence", value="deny AGPL-*")
     pair.between.fault, pair.between.only = "503", "/api/"
     mirror = pair.hub.hub.mirror

@@ -92,3 +92,20 @@ async def test_an_incomplete_scan_never_passes(node, mara, monkeypatch):
     refused = await publish(mara, {"data": random.Random(1).randbytes(600_000)})
     assert "could not be scanned" in refused.errors["files"]
     assert (await node("package", "scan", "--all")).code == 10
+
+
+async def test_an_active_key_is_refused_where_the_scan_only_warns(mara):
+    await mara.request("PATCH", SETTINGS, json={"secret_scan": "warn"})
+    refused = await publish(mara, {"notes": (await new_key(mara)).encode()})
+    assert f"{LIVE_KEY} in notes" in refused.errors["files"]
+    assert (await publish(mara, WITH_SECRET)).status == 201
+
+
+async def test_doctor_reports_a_published_key_until_it_is_revoked(node, mara):
+    await mara.request("PATCH", SETTINGS, json={"secret_scan": "off"})
+    await publish(mara, {"notes": (await new_key(mara)).encode()})
+    await node("package", "scan", "--all")
+    command = "key revoke laptop --user mara"
+    assert f"hexhub {command}" in (await node("doctor")).out
+    assert (await node(*command.split(), "--yes")).code == 0
+    assert "active key" not in (await node("doctor")).out

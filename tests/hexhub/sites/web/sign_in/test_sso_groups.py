@@ -105,7 +105,8 @@ async def test_groups_are_read_from_userinfo(hub, acme):
     assert role(hub) == "write"
 
 
-async def test_a_missing_groups_claim_is_reported_and_changes_no_role(hub, acme):
+@pytest.mark.parametrize("hub", [{"hexhub_oidc_missing_groups": "keep"}], indirect=True)
+async def test_a_missing_groups_claim_can_be_configured_to_change_no_role(hub, acme):
     await sign_in(hub, acme)
     del acme.person["groups"]
     await sign_in(hub, acme)
@@ -117,6 +118,49 @@ async def test_a_missing_groups_claim_is_reported_and_changes_no_role(hub, acme)
     acme.person["_claim_names"] = {"groups": "src1"}
     await sign_in(hub, acme)
     assert "too many groups" in failures(hub)[0].cause
+
+
+async def test_a_missing_claim_means_no_groups_once_the_provider_has_sent_it(hub, acme):
+    groups = acme.person.pop("groups")
+    await sign_in(hub, acme)
+    assert "sends no claim groups" in failures(hub)[0].cause
+    acme.person["groups"] = groups
+    await sign_in(hub, acme)
+    assert role(hub) == "write"
+    del acme.person["groups"]
+    await sign_in(hub, acme)
+    assert role(hub) is None
+
+
+@pytest.mark.parametrize("refresh_has_claim", [False, True])
+async def test_a_recheck_removes_roles_only_if_refreshes_carry_the_claim(
+    hub, acme, refresh_has_claim
+):
+    await sign_in(hub, acme)
+    if refresh_has_claim:
+        await recheck(hub)
+    del acme.person["groups"]
+    await recheck(hub)
+    assert role(hub) == (None if refresh_has_claim else "write")
+
+
+@pytest.mark.parametrize("hub", [{"hexhub_oidc_required_group": "everybody"}], indirect=True)
+@pytest.mark.parametrize("is_last_administrator", [False, True])
+async def test_a_deleted_mapper_locks_out_no_one_at_once(hub, acme, is_last_administrator):
+    await map_group(hub, "everybody", HUB, "admin")
+    await sign_in(hub, acme)
+    await recheck(hub)
+    if is_last_administrator:
+        await hub.disable("root")
+    key = await hub.key("mara", "api")
+    del acme.person["groups"]
+    await recheck(hub)
+    assert (await key.get("/api/users/me")).status == 200
+    hub.clock.ahead += 4 * DAY
+    await sso_rechecks.run_once(hub.hub.store, hub.hub.auth.sso, hub.hub.keys.root, hub.hub.now())
+    assert (await key.get("/api/users/me")).status == (200 if is_last_administrator else 401)
+    with hub.hub.store.view() as view:
+        assert users.find(view, "mara").admin == is_last_administrator
 
 
 async def test_a_missing_groups_claim_is_not_a_failure_with_scim_groups(hub, acme):
@@ -206,7 +250,11 @@ async def test_sign_in_is_refused_without_the_required_group(hub, acme):
     assert (await key.get("/api/users/me")).status == 200
 
 
-@pytest.mark.parametrize("hub", [{"hexhub_oidc_required_group": "everybody"}], indirect=True)
+@pytest.mark.parametrize(
+    "hub",
+    [{"hexhub_oidc_required_group": "everybody", "hexhub_oidc_missing_groups": "keep"}],
+    indirect=True,
+)
 async def test_a_recheck_revokes_access_after_the_required_group_is_lost(hub, acme):
     browser = Browser(hub)
     await sign_in(hub, acme, browser)
@@ -217,7 +265,7 @@ async def test_a_recheck_revokes_access_after_the_required_group_is_lost(hub, ac
     await recheck(hub)
     assert (await browser.get("/dashboard")).status == 303
     assert (await key.get("/api/users/me")).status == 401
-    # A claim that is missing proves nothing: it lets nobody in, and ends nothing.
+    # With `keep`, a missing claim admits no one, and revokes nothing.
     acme.person["groups"] = ["everybody"]
     await sign_in(hub, acme, browser)
     del acme.person["groups"]

@@ -1,0 +1,55 @@
+"""The gate passes nothing on old data, and a private copy hides no advisory."""
+
+import pytest
+
+from hexhub.formats.repository.registry_values import Severity
+from tests.hexhub.mirror.release_checks import gate, open_world, poll
+from tests.hexhub.packages import package
+from tests.support.locks import mix_lock
+
+LOCK = mix_lock({"oak": "1.0.0"})
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("oak", "1.0.0")
+        yield world
+
+
+async def test_a_pause_of_over_a_day_makes_the_check_incomplete(world):
+    node = await world.start("hub")
+    assert await gate(node.hub.nobody, "oak", "1.0.0") == {"passed"}
+    await node("mirror", "pause")
+    await world.advance(hours=23)
+    assert (await node.hub.nobody.post("/api/check?fail=high", data=LOCK)).status == 200
+    await world.advance(hours=2)
+    refused = await node.hub.nobody.post("/api/check?fail=high", data=LOCK)
+    assert (refused.status, refused.value["not_checked"][0]["reason"]) == (503, "unconfirmed")
+    assert "--allow-incomplete" in refused.value["message"]
+    waived = await node.hub.nobody.post("/api/check?fail=high&allow_incomplete=true", data=LOCK)
+    assert waived.status == 200
+
+
+async def test_an_offline_hub_passes_and_prints_the_date_of_its_data(world):
+    await gate((await world.start("hub")).hub.nobody, "oak", "1.0.0")
+    day = f"{world.upstream.now():%Y-%m}"
+    await world.advance(days=30)
+    node = await world.start("hub", hexhub_offline="true")
+    report = await node.hub.nobody.post("/api/check?fail=high&format=text", data=LOCK)
+    assert (report.status, f"after {day}" in report.body.decode()) == (200, True)
+
+
+@pytest.mark.parametrize("is_identical", [True, False])
+async def test_only_an_identical_private_copy_has_the_advisories(world, is_identical):
+    node = await world.start("hub")
+    mara = await node.hub.user("mara")
+    await node.hub.organization("acme", mara)
+    await node("package", "allow", "acme/oak")
+    original = world.upstream.files["/tarballs/oak-1.0.0.tar"]
+    body = original if is_identical else package("oak", description="A fork")
+    assert (await mara.publish(body, repository="acme")).status == 201
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    await world.advance(minutes=10)
+    await poll(node)
+    assert await gate(mara, "acme/oak", "1.0.0") == {"advisory" if is_identical else "passed"}
