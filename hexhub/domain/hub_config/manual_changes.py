@@ -51,6 +51,8 @@ def _items(row: AuditRecord) -> Iterator[tuple[str, Name]]:
             yield config_items.SSO_REQUIREMENT, ()
         case ["sso", "exempt" | "unexempt"], {"username": name}:
             yield config_items.SSO_EXEMPTION, (name,)
+        case ["public_packages", _], _:
+            yield config_items.PUBLIC_PACKAGES, ()
         case ["notice", _], _:
             yield "notice", ()
         case _:
