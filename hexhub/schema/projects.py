@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Record
-from hexhub.schema.base import Value, schema
+from hexhub.schema.base import PUBLIC, Value, schema
 
 
 class LockChange(Value, kw_only=True):
@@ -42,6 +42,12 @@ class ProjectLock(Record, kw_only=True):
     created_at: datetime
     unreadable: tuple[str, ...] = ()
     """Repositories that made the upload's check incomplete; at most 200."""
+    is_tag: bool | None = None
+    """Whether the ref names a release. None if it was last uploaded before 0.12.0."""
+
+    def can_pin(self, repository: str) -> bool:
+        """A lock file cannot pin a private release that its uploader has no access to."""
+        return repository in (PUBLIC, self.organization, *self.sees)
 
 
 @schema.table(

@@ -71,6 +71,11 @@ class PublishingRules(Record, kw_only=True):
     """Glob patterns of files that are exempt from the secret scan."""
     require_ci_mapping: bool = False
     """Whether approving a CI run's release requires that its starter is identified."""
+    immutable_releases: bool = False
+    """Whether an organization's releases can be replaced and reverted only as long as public ones.
+
+    A new organization has it. Those from before 0.12.0 do not, until an administrator sets it.
+    """
     preconfigured: bool = False
     """Set by the operator before the public package existed, so its first owner inherits it."""
 

@@ -131,7 +131,7 @@ def gleam_publish_curl(target: Target, key: str = KEY_PLACEHOLDER) -> str:
         f"{GLEAM_EXPORT} && \\\n"
         f'curl --fail-with-body -H "Authorization: {key}" -H "Content-Type: application/octet-stream" \\\n'
         f"  --data-binary @build/{target.package}-{target.version}.tar"
-        f' "{target.url}/api{prefix}/publish?replace=false"'
+        f' "{target.url}/api{prefix}/publish"'
     )
 
 

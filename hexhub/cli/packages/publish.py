@@ -78,7 +78,9 @@ def publish(
         staged = message.startswith(f'"{package.name} {package.version} is awaiting approval')
         state, url = "staged" if staged else "published", release.get("html_url")
         text = f"Staged {label} for approval: {url}" if staged else f"Published {label}: {url}"
-    elif message.startswith('"this exact release is already published'):
+        if response.status == 200 and not (staged or replace):
+            state, text = "unchanged", f"{label} is unchanged"
+    elif message.startswith('"this exact release is already published'):  # from 0.11.0
         state, url, text = "unchanged", None, f"{label} is unchanged"
     else:
         raise response.failure()

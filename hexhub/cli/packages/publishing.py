@@ -44,6 +44,12 @@ ignore_option = click.option(
     type=click.Choice(["warn", "block", "off", DEFAULT]),
     help="Action for releases that contain secrets. `default` uses SECRET_SCAN.",
 )
+@click.option(
+    "--immutable-releases/--no-immutable-releases",
+    "immutable",
+    default=None,
+    help="Allow replacing and reverting only for an hour, or a day for a new package.",
+)
 @approvals_option
 @mapping_option
 @ignore_option
@@ -53,13 +59,14 @@ def organization_publishing(
     options: Options,
     organization: str,
     secret_scan: str | None,
+    immutable: bool | None,
     approvals: int | None,
     mapping: bool | None,
     ignore: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Show or change an organization's approval and secret scan settings."""
-    given: dict[str, object] = {}
+    """Show or change an organization's publishing rules."""
+    given: dict[str, object] = {} if immutable is None else {"immutable_releases": immutable}
     if secret_scan is not None:
         given["secret_scan"] = None if secret_scan == DEFAULT else secret_scan
     if approvals is not None:

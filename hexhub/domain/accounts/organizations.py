@@ -16,7 +16,15 @@ from hexhub.domain.accounts import (
     offboarding,
     users,
 )
-from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, settings, validation
+from hexhub.domain.core import (
+    audit,
+    audit_params,
+    change_notices,
+    cluster_version,
+    mail_queue,
+    settings,
+    validation,
+)
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, InvalidAsText, NotFound
@@ -31,6 +39,7 @@ from hexhub.schema import (
     NamedUpstream,
     Organization,
     Owner,
+    PublishingRules,
     User,
 )
 
@@ -65,6 +74,8 @@ def create(
         raise Invalid({"name": "has already been taken"})
     organization = Organization(name=name, created_at=now, updated_at=now)
     tx.put(organization)
+    if cluster_version.is_migrated(tx):
+        tx.put(PublishingRules(repository=name, immutable_releases=True))
     if admin is not None:
         first = users.find(tx, admin).username
         tx.put(Membership(organization=name, username=first, role="admin"))

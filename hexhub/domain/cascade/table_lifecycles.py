@@ -346,7 +346,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.FormerName: (Accumulates("a name whose last package is deleted"),),
     # Projects
     s.ProjectLock: (
-        Expires("project_cleanup", "90 days after the last upload, except a main branch"),
+        Expires("project_cleanup", "90 days after the last upload, except a main branch or a tag"),
         ChildOf(s.Organization, ("organization",), delete=_delete_lock),
     ),
     s.ProjectFindings: (

@@ -1,4 +1,4 @@
-"""Publishing protections: approvals, secret scan, trusted publishers."""
+"""Publishing protections: approvals, secret scan, trusted publishers, immutable releases."""
 
 from __future__ import annotations
 
@@ -163,12 +163,18 @@ def change(
         errors["require_ci_mapping"] = "only a hub administrator can turn it off, with the CLI"
     elif mapping and not rules.require_ci_mapping:
         cluster_version.require(tx, "0.4.0", "required CI login mappings")
+    immutable = given.get("immutable_releases", rules.immutable_releases)
+    if not isinstance(immutable, bool):
+        errors["immutable_releases"] = "must be true or false"
     if errors:
         raise Invalid(errors)
+    if immutable and not rules.immutable_releases:
+        cluster_version.require_migrated(tx, "immutable releases")
     changed = msgspec.structs.replace(
         rules,
         secret_scan=given.get("secret_scan", rules.secret_scan),
         require_ci_mapping=mapping,
+        immutable_releases=immutable,
         secret_scan_ignore=_valid_patterns(
             given.get("secret_scan_ignore", rules.secret_scan_ignore)
         ),
@@ -268,13 +274,19 @@ def _store(tx: Transaction, rules: PublishingRules) -> None:
 
 
 def serialize(rules: PublishingRules) -> dict[str, object]:
-    """Serialize rules in the format that `change` accepts. A package has no `secret_scan` mode."""
+    """Serialize rules in the format that `change` accepts. Two apply only to organizations."""
     found: dict[str, object] = {
         "approvals": rules.approvals,
         "secret_scan_ignore": list(rules.secret_scan_ignore),
         "require_ci_mapping": rules.require_ci_mapping,
     }
-    return found if rules.package else {"secret_scan": rules.secret_scan} | found
+    if rules.package:
+        return found
+    return {
+        "secret_scan": rules.secret_scan,
+        **found,
+        "immutable_releases": rules.immutable_releases,
+    }
 
 
 def serialize_with_votes(rules: PublishingRules) -> dict[str, object]:

@@ -70,6 +70,7 @@ CHANGES: Mapping[str, str] = {
     "project.lock": "uploaded the lock file of {project}",
     "advisory.accept": "accepted {advisory} for {scope} until {expires_on}",
     "advisory.revoke": "revoked the acceptance of {advisory} for {scope}",
+    "project.expire": "deleted the inactive branch {ref} of {project}",
     "project.remove": "removed the project {project}",
     "publishing.change": "changed the publishing rules of {repository}",
     "public_packages.allow": "allowed new public packages",

@@ -111,7 +111,7 @@ def queue_for_users(
         scopes.add(organization)
     addresses: dict[str, tuple[str, tuple[str, ...]]] = {}
     for username in usernames:
-        for user in _recipients(tx, username):
+        for user in expand(tx, username):
             if address := address_for(user, template):
                 held = (scope for scope in {*scopes, username} if _has_access(tx, user, scope))
                 addresses[address] = user.username, tuple(sorted(held))
@@ -137,7 +137,8 @@ def unsubscribe_token(hashing_key: bytes, username: str, template: str) -> str:
     return sealed.keyed_hash(hashing_key, f"no mail {template} to {username}")[:32]
 
 
-def _recipients(view: View, username: str) -> list[User]:
+def expand(view: View, username: str) -> list[User]:
+    """Return the users who receive the email of a user or an organization."""
     if view.get(Organization, username) is None:
         user = view.get(User, username)
         return [user] if user else []

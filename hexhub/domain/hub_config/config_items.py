@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -407,6 +407,13 @@ def _publishing(field: str, default: object, *, of_package: bool = False) -> Kin
     )
 
 
+def _mutable_organizations(view: View) -> Iterator[tuple[Name, Any]]:
+    """Before the migration no organization has the rule, and older members refuse its key."""
+    for row in view.scan(Organization) if cluster_version.is_migrated(view) else ():
+        if not publishing_rules.get_rules(view, row.name).immutable_releases:
+            yield (row.name,), False
+
+
 def kind_of(field: str, *, of_package: bool = False) -> str:
     """Return the item kind for a hub.yaml field: `secret scan` for `secret_scan`.
 
@@ -613,6 +620,12 @@ KINDS = (
     _publishing("approvals", 0),
     _publishing("secret_scan_ignore", []),
     _publishing("require_ci_mapping", False),
+    replace(
+        _publishing("immutable_releases", True),
+        there=_mutable_organizations,
+        remove=None,
+        is_broken=lambda view, name: not cluster_version.is_migrated(view),
+    ),
     _publishing("approvals", 0, of_package=True),
     _publishing("secret_scan_ignore", [], of_package=True),
     _publishing("require_ci_mapping", False, of_package=True),

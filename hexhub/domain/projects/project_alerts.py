@@ -16,6 +16,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.core import events, mail_queue
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.projects import projects
 from hexhub.domain.projects.lock_findings import (
     LEVELS,
     NO_ACCESS,
@@ -45,6 +46,7 @@ NOTIFIED_KINDS = frozenset(
     {"advisory", "checksum", "retired", "rule", "license", "removed", "withheld"}
 )
 """A cooldown expires automatically, and an unknown release is nothing new."""
+MORE_TAGS = " and others"
 LINE_ORGANIZATIONS = re.compile(r"([^/]+)/\S+ \(.*?\): (?:([^/ ]+)/)?")
 """Matches the organizations of the project and of a private package in `format_finding`."""
 
@@ -175,12 +177,19 @@ def _announce(
         events.announce(tx, "project.affected", data, now, organization=lock.organization)
 
 
-def recipients(view: View, lock: ProjectLock, administrators: Sequence[str]) -> list[str]:
-    """Return the users to alert: the organization's administrators and the last uploader."""
+def recipients(
+    view: View, lock: ProjectLock, administrators: Sequence[str], now: datetime
+) -> list[str]:
+    """Return the organization's administrators and, except for an old tag, the last uploader."""
     rows = (view.get(Membership, lock.organization, name) for name in administrators)
     found = [row.username for row in rows if row is not None and row.role == "admin"]
     kind, _, name = lock.uploaded_by.partition(":")
-    if kind == "user" and view.get(Membership, lock.organization, name) is not None:
+    is_old_tag = projects.is_tag(lock) and lock.uploaded_at + projects.STALE_AFTER <= now
+    if (
+        kind == "user"
+        and not is_old_tag
+        and view.get(Membership, lock.organization, name) is not None
+    ):
         found.append(name)
     return list(dict.fromkeys(found))
 
@@ -203,7 +212,7 @@ def add_to_digests(
     now: datetime,
 ) -> None:
     """Add findings to the next digest of each recipient who can see the package."""
-    for username in recipients(tx, lock, administrators):
+    for username in recipients(tx, lock, administrators, now):
         user = tx.get(User, username)
         if user is None:
             continue
@@ -221,9 +230,23 @@ def add_to_digests(
         if not lines:
             continue
         row = tx.get(ProjectDigest, username) or ProjectDigest(username=username)
-        waiting = (*row.waiting, *(each for each in lines if each not in row.waiting))
+        waiting = _merge_lines(row.waiting, lines, projects.is_tag(lock))
         more = row.more + max(0, len(waiting) - LINES_MAX)
         tx.put(msgspec.structs.replace(row, waiting=waiting[:LINES_MAX], more=more))
+
+
+def _merge_lines(waiting: Sequence[str], lines: Sequence[str], is_tag: bool) -> tuple[str, ...]:
+    """Tags accumulate, so a tag joins the line that has the same project and finding."""
+    merged = list(waiting)
+    for line in (each for each in lines if each not in waiting):
+        start, end = line.partition(" (")[0] + " (", "): " + line.partition("): ")[2]
+        same = [n for n, each in enumerate(merged) if each.startswith(start) and each.endswith(end)]
+        if is_tag and same:
+            where = merged[same[0]].removesuffix(end).removesuffix(MORE_TAGS)
+            merged[same[0]] = where + MORE_TAGS + end
+        else:
+            merged.append(line)
+    return tuple(merged)
 
 
 def users_due_for_digest(view: View, now: datetime) -> list[str]:

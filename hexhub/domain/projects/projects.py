@@ -1,4 +1,4 @@
-"""Projects: the uploaded lock files of applications, one per branch.
+"""Projects: the uploaded lock files of applications, one per branch or tag.
 
 A lock file may need several transactions. Its rows are written under an upload ID, and become
 visible when `ProjectLock` refers to that ID. `ProjectLeftover` marks uploads for cleanup, so that a
@@ -42,6 +42,7 @@ NAME_LENGTH_MAX = 128
 _SHORT = re.compile(
     r"(?<![\w.+-])(?P<operator>~>|[<>=!]=?|)\s*+(?P<version>[0-9]+(?>\.[0-9]+)?+)(?![\w.])"
 )
+_ENDS_IN_VERSION = re.compile(r"(?:[0-9]\.[0-9]++(?:\.[0-9]++[-+][\w.+-]{1,64})?|\bv[0-9]++)\Z")
 STALE_AFTER = timedelta(days=90)
 ABANDONED_AFTER = timedelta(minutes=10)
 """An upload that is still incomplete after this long is abandoned."""
@@ -53,6 +54,7 @@ ROW_SIZE_MORE = 300
 FORGET_MAX = 1000
 REQUIRES_MAX = 200
 CHANGES_MAX = 200
+REMOVE_MAX = 200
 
 
 def project_name(given: str) -> str:
@@ -69,6 +71,16 @@ def ref_name(given: str | None) -> str:
     if len(name) > REF_LENGTH_MAX or not name.isprintable():
         raise Invalid({"ref": f"must be at most {REF_LENGTH_MAX} printable characters"})
     return name
+
+
+def names_tag(ref: str) -> bool:
+    """Whether a ref, as it was given, names a release. Such a ref is uploaded only once."""
+    return ref.startswith("refs/tags/") or ("/" not in ref and bool(_ENDS_IN_VERSION.search(ref)))
+
+
+def is_tag(lock: ProjectLock) -> bool:
+    """Whether this is a release's lock file, which never expires."""
+    return names_tag(lock.ref) if lock.is_tag is None else lock.is_tag
 
 
 def parse_requirement(given: str) -> Requirement:
@@ -261,32 +273,41 @@ def complete(
     audit.record(tx, origin, "project.lock", params, now, organization=organization.name)
 
 
-def touch_lock(tx: Transaction, lock: ProjectLock, by: str, now: datetime) -> None:
+def touch_lock(tx: Transaction, lock: ProjectLock, by: str, as_tag: bool, now: datetime) -> None:
     """Record that an unchanged lock file was uploaded again."""
     row = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
     if row is not None:
-        tx.put(msgspec.structs.replace(row, uploaded_at=now, uploaded_by=by))
+        tx.put(msgspec.structs.replace(row, uploaded_at=now, uploaded_by=by, is_tag=as_tag))
 
 
 def remove(
     tx: Transaction, origin: Origin, organization: str, project: str, ref: str | None, now: datetime
-) -> None:
-    """Delete one branch or, without `ref`, the whole project. Raises NotFound."""
+) -> bool:
+    """Delete one ref or, without `ref`, a batch of the project's. Returns whether to call again.
+
+    Raises NotFound.
+    """
     locks = branches(tx, organization, project)
     chosen = [lock for lock in locks if ref is None or lock.ref == ref]
     if not chosen:
         raise NotFound(f"{organization}/{project} has no lock file for {ref}")
-    for lock in chosen:
+    for lock in chosen[-REMOVE_MAX:]:
         delete_lock(tx, lock, now)
-    if len(chosen) == len(locks):  # a later project of this name must not inherit them
+    if len(chosen[-REMOVE_MAX:]) == len(
+        locks
+    ):  # a later project of this name must not inherit them
         for accepted in list(tx.scan(AcceptedAdvisory, organization, project)):
             tx.delete(accepted)
-    params = {
-        "organization": {"name": organization},
-        "project": f"{organization}/{project}",
-        "ref": ref,
-    }
-    audit.record(tx, origin, "project.remove", params, now, organization=organization)
+    _record(tx, origin, "project.remove", chosen[0], ref, now)
+    return len(chosen) > REMOVE_MAX
+
+
+def _record(
+    tx: Transaction, origin: Origin, action: str, lock: ProjectLock, ref: str | None, now: datetime
+) -> None:
+    name = lock.organization
+    params = {"organization": {"name": name}, "project": f"{name}/{lock.project}", "ref": ref}
+    audit.record(tx, origin, action, params, now, organization=name)
 
 
 def delete_lock(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
@@ -303,12 +324,17 @@ def delete_stale(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: dat
     deleted = 0
     for organization, project, ref in keys:
         lock = tx.get(ProjectLock, organization, project, ref)
-        if lock is None or lock.uploaded_at + STALE_AFTER > now:
+        if lock is None or not _is_stale(lock, now):
             continue
         if branches(tx, organization, project)[0].ref != ref:
             delete_lock(tx, lock, now)
+            _record(tx, audit.OPERATOR, "project.expire", lock, ref, now)
             deleted += 1
     return deleted
+
+
+def _is_stale(lock: ProjectLock, now: datetime) -> bool:
+    return lock.uploaded_at + STALE_AFTER <= now and not is_tag(lock)
 
 
 def stale_branches(view: View, now: datetime) -> list[tuple[str, str, str]]:
@@ -316,7 +342,7 @@ def stale_branches(view: View, now: datetime) -> list[tuple[str, str, str]]:
     return [
         (lock.organization, lock.project, lock.ref)
         for lock in view.scan(ProjectLock)
-        if lock.uploaded_at + STALE_AFTER <= now
+        if _is_stale(lock, now)
     ]
 
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from datetime import date, datetime, timedelta
 
 from cluster import View
-from hexhub.schema import PUBLIC, Downloads, ProjectLock, ProjectRelease, Release
+from hexhub.schema import Downloads, ProjectLock, ProjectRelease, Release
 
 RECENT_DOWNLOAD = timedelta(days=90)
 
@@ -47,7 +47,4 @@ class Usage:
 
     def _is_pinned(self, row: ProjectRelease) -> bool:
         lock = self._view.get(ProjectLock, row.organization, row.project, row.ref)
-        if lock is None or lock.upload != row.upload:
-            return False
-        # A lock file cannot pin a private release that its uploader has no access to.
-        return self._repository in (PUBLIC, lock.organization, *lock.sees)
+        return lock is not None and lock.upload == row.upload and lock.can_pin(self._repository)

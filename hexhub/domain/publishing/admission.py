@@ -37,14 +37,12 @@ RELEASE_WINDOW = timedelta(hours=1)
 PACKAGE_WINDOW = timedelta(hours=24)
 
 
-class AlreadyPublished(Invalid):
-    """This exact release, byte for byte, exists already."""
-
-
 class Action(Flag):
     """A way for content to enter a repository. `DOCS` covers both upload and approval of docs."""
 
     PUBLISH = auto()
+    REPEAT = auto()
+    """An upload of the tarball that its version already has. It changes nothing."""
     APPROVE = auto()
     IMPORT = auto()
     RESTORE = auto()
@@ -113,13 +111,27 @@ def bypassed_by_import(view: View, repository: str, name: str, settings: Setting
     return [protection for protection, enabled in active.items() if enabled]
 
 
-def is_mutable(package: Package, release: Release, now: datetime) -> bool:
-    """Whether a release may be replaced or reverted. Only public releases have a time limit."""
-    if package.repository != PUBLIC:
-        return True
-    if release.provenance is None and release.publisher is not None:
-        return False  # An imported release is in lock files already, however new it is here.
-    return now - release.created_at <= RELEASE_WINDOW or now - package.created_at <= PACKAGE_WINDOW
+def require_mutable(
+    view: View, package: Package, release: Release, verb: str, now: datetime
+) -> None:
+    """Raise Invalid unless a release may still be replaced (`modify`) or reverted (`delete`)."""
+    repository = package.repository
+    if repository != PUBLIC and not publishing_rules.get_rules(view, repository).immutable_releases:
+        return
+    # An imported release is in lock files already, however new it is here.
+    is_imported = release.provenance is None and release.publisher is not None
+    is_new = (
+        now - release.created_at <= RELEASE_WINDOW or now - package.created_at <= PACKAGE_WINDOW
+    )
+    if is_new and not is_imported:
+        return
+    message = f"can only {verb} a release up to one hour after publication"
+    if repository != PUBLIC:
+        message += (
+            f"{', and never an imported one' * is_imported}, because {repository} has the "
+            'publishing rule "immutable releases". Publish a new version, or retire this one'
+        )
+    raise Invalid({"inserted_at": message})
 
 
 def _check_trusted_publisher(view: View, submission: Submission, package: Package | None) -> None:
@@ -214,11 +226,9 @@ def _check_replacement(view: View, submission: Submission, package: Package | No
     earlier = view.get(Release, release.repository, release.package, release.version)
     if package is None or earlier is None:
         return
-    error = AlreadyPublished if earlier.outer_checksum == release.outer_checksum else Invalid
-    if not is_mutable(package, earlier, submission.now):
-        raise error({"inserted_at": "can only modify a release up to one hour after publication"})
+    require_mutable(view, package, earlier, "modify", submission.now)
     if not submission.replace:
-        raise error(
+        raise Invalid(
             {"inserted_at": "must include the --replace flag to update an existing release"}
         )
 
@@ -249,7 +259,7 @@ def _check_secrets(view: View, submission: Submission, _: Package | None) -> Non
 _NEW_TARBALL = Action.PUBLISH | Action.APPROVE | Action.IMPORT
 
 CHECKS: tuple[tuple[Callable[[View, Submission, Package | None], None], Action], ...] = (
-    (_check_trusted_publisher, Action.PUBLISH | Action.APPROVE | Action.DOCS),
+    (_check_trusted_publisher, Action.PUBLISH | Action.REPEAT | Action.APPROVE | Action.DOCS),
     (_check_not_private, Action.PUBLISH),
     (_check_new_name, _NEW_TARBALL),
     (_check_not_reserved, _NEW_TARBALL | Action.RESTORE | Action.DOCS | Action.IMPORT_DOCS),

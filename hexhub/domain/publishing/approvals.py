@@ -40,6 +40,7 @@ from hexhub.domain.publishing import (
     approvals_results,
     ci_starters,
     docs,
+    release_emails,
     releases,
     reviewers,
     secret_scans,
@@ -71,7 +72,7 @@ NO_DOCS = "none"
 
 @dataclass(frozen=True, slots=True)
 class Staged:
-    """A release that was staged; `replaced`: it replaced a staged release."""
+    """A release that was staged; `replaced`: its version was already staged."""
 
     row: StagedRelease
     replaced: bool
@@ -112,6 +113,9 @@ def publish(
     earlier = tx.get(Release, repository, name, candidate.version)
     release = releases.new_release(origin.actor, repository, candidate, earlier, now)
     sources = (release.provenance,)
+    if repeated := _find_identical(tx, release, earlier, scan is not None):
+        admission.check(tx, Submission(Action.REPEAT, release, now, sources=sources))
+        return repeated
     submission = Submission(
         Action.PUBLISH,
         release,
@@ -146,7 +150,7 @@ def publish(
             organization=owner if is_member else None,
         )
         package = result.package
-        releases.notify_owners(tx, package, result.release, now)
+        release_emails.announce_upload(tx, package, result.release, now)
     if scan is not None and not is_member:
         secret_scans.publish(tx, origin, package, release, scan, now)
     if owner is not None and owner != origin.actor.organization:
@@ -154,6 +158,24 @@ def publish(
     if scan is not None and is_member:  # after the transfer, so that the organization is notified
         secret_scans.publish(tx, origin, package, release, scan, now)
     return result
+
+
+def _find_identical(
+    view: View, release: Release, earlier: Release | None, is_scanned: bool
+) -> Published | Staged | None:
+    """Return the published or staged release that an upload repeats, as a retried job does."""
+    key = release.repository, release.package
+    package, row = view.get(Package, *key), view.get(StagedRelease, *key, release.version)
+    if package and earlier and earlier.outer_checksum == release.outer_checksum:
+        return Published(package, earlier, replaced=True)
+    if row is None or row.release.outer_checksum != release.outer_checksum:
+        return None
+    # After a change of the rules, only a new upload can provide what the approval requires.
+    adds_scan = is_scanned and (row.secrets is None or row.secrets.why_not)
+    before, after = row.release.provenance, release.provenance
+    is_same_kind = (before and before.kind) == (after and after.kind)
+    is_current = is_same_kind and not adds_scan and publishing_rules.approvals(view, *key)
+    return Staged(row, replaced=True) if is_current else None
 
 
 def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) -> StagedRelease:
@@ -313,7 +335,7 @@ def approve(
     # Events of different actors are ordered by time alone, and the publish follows the approval.
     published_at = now + timedelta(microseconds=1)
     release = _publish_approved(tx, row, published_at)
-    replaced_at = releases.replacement_date(release, published_at)
+    replaced_at = release_emails.replacement_date(release, published_at)
     _notify_submitter(tx, row, "release_approved", "", now, replaced_at=replaced_at)
     approvals_results.conclude(tx, row, approvals_results.APPROVED, now)
     return release
@@ -362,8 +384,8 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
         retirement=earlier.retirement if earlier else None,
         docs_checksum=documented.docs_checksum,
         docs_size=documented.docs_size,
-        # A replacement must not restart the hour in which a public release can change.
-        created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
+        # A replacement must not restart the hour in which a release can change.
+        created_at=earlier.created_at if earlier else now,
         updated_at=now,
     )
     published = releases.put(tx, origin, release, row.meta, row.clash, now, staged_at=row.staged_at)

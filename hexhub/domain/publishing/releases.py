@@ -12,11 +12,11 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, publishing_rules, quotas, release_meta
-from hexhub.domain.core import audit, audit_params, mail_queue, objects, provenance, validation
+from hexhub.domain.core import audit, audit_params, objects, provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, locks
-from hexhub.domain.publishing import admission, approvals_results
+from hexhub.domain.publishing import admission, approvals_results, release_emails
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
@@ -39,6 +39,7 @@ class Published:
     package: Package
     release: Release
     replaced: bool
+    """Whether the version existed, with this tarball or another."""
 
     @property
     def is_new_package(self) -> bool:
@@ -107,6 +108,7 @@ def put(
     earlier = tx.get(Release, repository, name, release.version)
     release = objects.superseding(release, earlier)
     if earlier is not None:
+        # An earlier release of HexHub may have staged the tarball that is already published.
         is_same = earlier.outer_checksum == release.outer_checksum
         release = msgspec.structs.replace(
             release, replaced_at=earlier.replaced_at if is_same else now
@@ -129,27 +131,6 @@ def put(
         tx, origin, "release.publish", params, now, package=package, organization=organization
     )
     return Published(package, release, replaced=earlier is not None)
-
-
-def notify_owners(tx: Transaction, package: Package, release: Release, now: datetime) -> None:
-    """Queue the email that announces a release to the package's owners."""
-    values = {
-        "package": package.name,
-        "version": release.version,
-        "publisher": release.publisher or "",
-        "organization": "" if package.repository == PUBLIC else package.repository,
-        "replaced_at": replacement_date(release, now),
-        # A Gleam package may list mix too, but its project has no mix.exs.
-        "tool": "mix" if {"mix", "gleam"}.intersection(release.build_tools) == {"mix"} else "",
-    }
-    mail_queue.queue_for_users(
-        tx, packages.notification_recipients(tx, package), "release_published", values, now
-    )
-
-
-def replacement_date(release: Release, now: datetime) -> str:
-    """Format the time for an email if the upload at `now` replaced a tarball; otherwise empty."""
-    return f"{now:%Y-%m-%d %H:%M} UTC" if release.replaced_at == now else ""
 
 
 def new_release(
@@ -188,8 +169,8 @@ def revert(
     parsed = parse_version(version)
     package = _writable(tx, origin, repository, name)
     release = _get(tx, package, parsed)
-    if not admission.is_mutable(package, release, now):
-        raise Invalid({"inserted_at": "can only delete a release up to one hour after publication"})
+    admission.require_mutable(tx, package, release, "delete", now)
+    release_emails.announce_revert(tx, origin.actor, package, release, now)
     others = any(r.version != release.version for r in tx.scan(Release, repository, name))
     cascade.delete(tx, release, now)
     quotas.charge(tx, repository, size=-release.size, packages=0 if others else -1)

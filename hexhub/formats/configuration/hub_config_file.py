@@ -108,12 +108,13 @@ class Retention(Part, kw_only=True):
 
 
 class Publishing(Part, kw_only=True):
-    """An organization's secret scanning and approval requirements."""
+    """An organization's rules for secret scanning, approvals, replacing and reverting."""
 
     secret_scan: SecretScan | None = None
     approvals: int | None = None
     secret_scan_ignore: list[str] | None = None
     require_ci_mapping: bool | None = None
+    immutable_releases: bool | None = None
 
 
 class Package(Part, kw_only=True):

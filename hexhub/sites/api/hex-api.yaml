@@ -3084,7 +3084,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced.
+          description: Replaced, or identical to the existing release.
           content:
             application/json:
               schema:
@@ -3573,7 +3573,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced.
+          description: Replaced, or identical to the existing release.
           content:
             application/json:
               schema:
@@ -4008,7 +4008,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced.
+          description: Replaced, or identical to the existing release.
           content:
             application/json:
               schema:
@@ -4508,7 +4508,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced.
+          description: Replaced, or identical to the existing release.
           content:
             application/json:
               schema:
@@ -6720,7 +6720,7 @@ components:
       name: replace
       in: query
       required: false
-      description: Whether to replace an existing release. Defaults to true.
+      description: Whether a different tarball may replace an existing release. Defaults to false.
       schema:
         type: boolean
     downloads:
@@ -6946,6 +6946,9 @@ components:
           - 'off'
           - null
           description: The action when a release contains secrets. Applies to organizations only.
+        immutable_releases:
+          type: boolean
+          description: Whether a release can be replaced or reverted only for an hour, or a day for a new package. Applies to organizations only.
         require_ci_mapping:
           type: boolean
           description: Whether approving a release from CI requires that the user who started the run is identified.

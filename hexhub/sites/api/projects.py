@@ -86,7 +86,10 @@ async def show(call: Call) -> StreamResponse:
 async def remove(call: Call) -> StreamResponse:
     """Delete a project, or only the branch `ref`."""
     _require(call, "write")
-    await call.hub.store.transact(projects.remove, call.origin, *_project_key(call), call.now)
+    while await call.hub.store.transact(
+        projects.remove, call.origin, *_project_key(call), call.now
+    ):
+        pass
     return responses.empty()
 
 
@@ -95,7 +98,7 @@ async def put_lock(call: Call) -> StreamResponse:
     """Store the lock file in the body and return its findings."""
     _require(call, "write")
     options = gate.parse_options(call)
-    organization, project, ref = _project_key(call)
+    organization, project, _ = _project_key(call)
     data = await projects_locks.receive(call)
     lock, report = await projects_locks.upload(
         call,
@@ -103,7 +106,7 @@ async def put_lock(call: Call) -> StreamResponse:
         options.path,
         organization,
         project,
-        ref or projects.ref_name(None),
+        call.query.get("ref", ""),
         options.third_party,
     )
     return await gate.respond(call, options, report, projects_json.serialize_branch(call.hub, lock))

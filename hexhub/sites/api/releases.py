@@ -170,22 +170,14 @@ async def _publish(
         call.origin,
         repository(call),
         candidate,
-        call.parameter("replace") in (None, True, "true"),
+        call.parameter("replace") in (True, "true"),
         hub.admission_settings,
         call.now,
         await _look_up_upstream(call, candidate),
     )
-    try:
-        published = await hub.store.transact_after(
-            storing.store,
-            approvals.publish,
-            *arguments,
-            search=storing.search,
-            owner=owner,
-        )
-    except admission.AlreadyPublished:
-        call.message = responses.quoted_message("this exact release is already published")
-        raise
+    published = await hub.store.transact_after(
+        storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
+    )
     if isinstance(published, approvals.Staged):
         return api_approvals.publish_response(call, published, storing.message())
     release = published.release

@@ -23,7 +23,7 @@ from hexhub.sites.shared.publishing.publishing import approve_release, change_ru
 routes = Routes(operator_pipeline)
 
 PUBLISHING = """{secret_scan~: str|null, approvals: int, secret_scan_ignore: [str],
-    require_ci_mapping: bool, lowering: object|null}"""
+    require_ci_mapping: bool, immutable_releases~: bool, lowering: object|null}"""
 
 
 @routes.get("/orgs/{organization}/publishing", allow=READ)
@@ -41,6 +41,7 @@ async def show(call: Call) -> object:
     body={
         "approvals": int | None,
         "secret_scan": str | None,
+        "immutable_releases": bool | None,
         "secret_scan_ignore": list[str] | None,
         "require_ci_mapping": bool | None,
     },

@@ -240,16 +240,18 @@ async def upload(
     path: str,
     organization: str,
     project: str,
-    ref: str,
+    given_ref: str,
     third_party: frozenset[str] | None = None,
 ) -> tuple[ProjectLock, LockReport]:
-    """Check a lock file and store it for a branch, whatever the outcome."""
+    """Check a lock file and store it for a branch or tag, whatever the outcome."""
+    ref = projects.ref_name(given_ref)
     report = await check(call, data, path, organization, project, third_party)
     releases = [each.release for each in report.releases]
     data = await asyncio.to_thread(projects_git.strip_credentials, data)
     hub, checksum = call.hub, hashlib.sha256(data).digest()
     with hub.store.view() as view:
         before = view.get(ProjectLock, organization, project, ref)
+    is_tag = projects.names_tag(given_ref.strip()) or bool(before and before.is_tag)
     known = None
     if before is not None:
         with suppress(Unavailable):  # another build sent one at the same moment
@@ -276,7 +278,7 @@ async def upload(
         and not moved
     ):
         stored = before
-        await hub.store.transact(projects.touch_lock, before, call.origin.by, call.now)
+        await hub.store.transact(projects.touch_lock, before, call.origin.by, is_tag, call.now)
     else:
         stored = ProjectLock(
             organization=organization,
@@ -293,6 +295,7 @@ async def upload(
             else (),
             sees=sees,
             unreadable=unreadable,
+            is_tag=is_tag,
             uploaded_by=call.origin.by,
             uploaded_at=call.now,
             changed_at=call.now,

@@ -94,8 +94,8 @@ async def change(call: Call) -> StreamResponse:
         given["secret_scan_ignore"] = publishing_rules.parse_patterns(
             form_text(call, "secret_scan_ignore")
         )
-    if "require_ci_mapping" in call.body:
-        given["require_ci_mapping"] = form_text(call, "require_ci_mapping") == "true"
+    for name in {"require_ci_mapping", "immutable_releases"}.intersection(call.body):
+        given[name] = form_text(call, name) == "true"
     try:
         rules = await lockouts.transact(
             call, publishing_rules.change, call.origin, found.name, "", given, call.now

@@ -79,10 +79,7 @@ async def upload(call: Call) -> StreamResponse:
         return pages.redirect(f"/orgs/{name}/projects", message=CONFIRMATIONS["revoke"])
     data = call.body.get("lock")
     try:
-        project, ref = (
-            projects.project_name(form_text(call, "project")),
-            projects.ref_name(form_text(call, "ref")),
-        )
+        project, ref = projects.project_name(form_text(call, "project")), form_text(call, "ref")
         if not isinstance(data, bytes) or not data.strip():
             raise BadRequest("choose a mix.lock, rebar.lock or manifest.toml that is not empty")
         outside = projects_locks.parse_third_party(form_text(call, "third_party")) or None
@@ -225,7 +222,10 @@ async def change(call: Call) -> StreamResponse:
     name, act = _organization(call, "write"), form_text(call, "act")
     lock, store = _lock(call), call.hub.store
     if act == "remove":
-        await store.transact(projects.remove, call.origin, name, lock.project, None, call.now)
+        while await store.transact(
+            projects.remove, call.origin, name, lock.project, None, call.now
+        ):
+            pass
         return pages.redirect(f"/orgs/{name}/projects", message="Project removed.")
     if act == "revoke":
         await _revoke(call)

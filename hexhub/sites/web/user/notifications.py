@@ -21,7 +21,7 @@ link_routes = Routes(pages.web)
 """Unsubscribe links carry a secret key and need no session, so email clients can use them."""
 
 MAILS = {
-    "release_published": "One of my packages is published",
+    "release_published": "One of my packages is published, replaced or reverted",
     "advisory": "A security advisory affects one of my packages",
     "project_affected": "One of my projects has a new finding (advisory, retirement or rule)",
     "key_expiring": "An API key that I own or administer expires within a week",
