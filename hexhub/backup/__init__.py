@@ -84,6 +84,24 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
+    def recovery(self) -> dict[str, str]:
+        """What each kind of recovery needs besides this backup."""
+        return {
+            "hub": "passphrase" if self.secrets == "wrapped" else "root secret",
+            "packages": "storage" if self.tables_only else "nothing",
+        }
+
+    def describe_recovery(self) -> str:
+        """`recovery` as text."""
+        storage = " and the hub's storage" * self.tables_only
+        packages = "from the storage " * self.tables_only
+        return (
+            f"Restoring the hub needs the {self.recovery['hub']}{storage}. Without the "
+            f"{self.recovery['hub']}, `hexhub backup extract` recovers the packages {packages}for a "
+            "new hub."
+        )
+
+    @property
     def is_dispensable(self) -> bool:
         """See `may_discard_backups`."""
         contents = Contents(not self.empty, bool(self.has_keys), self.has_manual_rules)

@@ -159,9 +159,12 @@ def select(
     """
     ordered = entries[::-1]
     candidates = [each for each in ordered if at is None or each.at <= at]
+    usable = next((each for each in candidates if each.complete or each.is_incremental), None)
     for skipped, entry in enumerate(candidates):
+        # If the objects did not fit, an earlier archive is better only if it has them.
+        is_best = entry.tables_only and (usable is None or usable.tables_only)
         # Earlier incremental backups lack the same blobs, and an archive may be months old.
-        if entry.complete or entry.is_incremental or include_incomplete:
+        if entry is usable or is_best or include_incomplete:
             return entry, skipped
     if candidates:
         raise NotFound("only incomplete backups were found: add --include-incomplete to use one")

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from typing import Any
 
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import layers_of
 from hexhub.storage.damage import Damaged
+
+StoreObject = Callable[[Spooled], Coroutine[Any, Any, None]]
 
 
 async def store_object(storage: Storage, spooled: Spooled) -> None:

@@ -281,6 +281,14 @@ class Config:
         shown="generated in data/secret (DATA_DIR/secret if DATA_DIR is set)",
         secret=True,
     )
+    secret_is_generated: bool = _setting(
+        v.boolean,
+        lambda known: known["secret_key_base"] is None,
+        "Only backups can preserve the root secret, so they need a passphrase; set by the Helm chart",
+        scope="node",
+        shown="true without SECRET_KEY_BASE",
+        bare=False,
+    )
     signing_key_file: Path | None = _setting(
         v.path,
         None,
@@ -372,8 +380,8 @@ class Config:
         shown="none",
         bare=False,
     )
-    backup_type: Literal["archive", "incremental"] = _setting(
-        v.Choice("archive", "incremental"),
+    backup_type: Literal["archive", "incremental", "tables-only"] = _setting(
+        v.Choice("archive", "incremental", "tables-only"),
         "archive",
         "Type of scheduled backups in a directory",
         scope="each voter",
@@ -400,7 +408,7 @@ class Config:
     backup_passphrase: Secret | None = _setting(
         v.secret(12),
         None,
-        "Passphrase that encrypts the secrets in scheduled backups",
+        "Passphrase that encrypts the root secret in scheduled backups; required if that is generated",
         scope="voters",
         shown="none; secrets are omitted",
         bare=False,

@@ -70,7 +70,8 @@ s3:
   scheme: ""
   pathStyle: false
 
-# Incremental backups to S3. Put HEXHUB_BACKUP_PASSPHRASE in `secrets.settings`.
+# Incremental backups to S3. A generated root secret requires HEXHUB_BACKUP_PASSPHRASE in
+# `secrets.settings`.
 backup:
   # s3://BUCKET/PREFIX; empty: disabled.
   destination: ""

@@ -9,6 +9,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 import lmdb
@@ -21,6 +22,7 @@ from hexhub import config
 from hexhub.backup import ignore_progress
 from hexhub.backup.incremental.bucket_backend import connect
 from hexhub.backup.incremental.download import IncrementalBackup
+from hexhub.backup.restored_objects import store_object
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
 from hexhub.node.wiring import components
@@ -58,7 +60,9 @@ def back_up_and_compare(node, folder):
         storage = await components.open_storage(settings)
         async with connect(components.backup_bucket_of(settings, settings.backup_dir)) as bucket:
             backup = IncrementalBackup(bucket, await bucket.read_manifest(name))
-            assert (await backup.unpack(folder, storage, ignore_progress)).missing == ()
+            assert (
+                await backup.unpack(folder, partial(store_object, storage), ignore_progress)
+            ).missing == ()
         await storage.close()
 
     after = read_rows(node.operator("POST", "/cluster/snapshot")["folder"])

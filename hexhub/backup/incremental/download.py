@@ -6,7 +6,6 @@ import asyncio
 import zlib
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from cluster import Damaged as DamagedTables
@@ -16,11 +15,10 @@ from hexhub.backup.archive.read import Summary
 from hexhub.backup.incremental.backend import Backend
 from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
-from hexhub.backup.restored_objects import store_object
+from hexhub.backup.restored_objects import StoreObject
 from hexhub.derived import time_slices
 from hexhub.errors import NotFound
 from hexhub.runtime.task_runner import for_each
-from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
 
@@ -40,13 +38,18 @@ class IncrementalBackup:
             summary = await self._download(folder, self._backend.verify, progress)
             return await asyncio.to_thread(_check_tables, folder / TABLES, summary)
 
-    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> Summary:
-        """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
+    async def check_briefly(self) -> None:
+        """Read the first and the last page, which detects lost blobs. Raises InvalidBackup."""
+        for checksum in {*self._manifest.pages[:1], *self._manifest.pages[-1:]}:
+            await self._backend.read_page(checksum)
+
+    async def unpack(self, folder: Path, store: StoreObject, progress: Progress) -> Summary:
+        """Write the tables as a snapshot below `folder`, and pass each intact object to `store`."""
         spool = Spool(folder / "downloads")
 
         async def save_object(checksum: bytes) -> int:
             blob = await self._backend.open(checksum)
-            await spool.copy_verified(blob, checksum, partial(store_object, storage))
+            await spool.copy_verified(blob, checksum, store)
             return blob.size
 
         return await self._download(folder, save_object, progress)

@@ -14,6 +14,7 @@ import shutil
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -30,7 +31,7 @@ from hexhub.backup import (
     table_check,
 )
 from hexhub.backup.archive import read
-from hexhub.backup.restored_objects import store_object
+from hexhub.backup.restored_objects import StoreObject, store_object
 from hexhub.backup.restoring import restored_fill
 from hexhub.clock import utc_now
 from hexhub.schema import schema
@@ -69,8 +70,8 @@ class Backup(Protocol):
         """Read the whole backup and verify every checksum. Raises InvalidBackup."""
         ...
 
-    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> read.Summary:
-        """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
+    async def unpack(self, folder: Path, store: StoreObject, progress: Progress) -> read.Summary:
+        """Write the tables as a snapshot below `folder`, and pass each intact object to `store`."""
         ...
 
 
@@ -96,8 +97,8 @@ class FileBackup:
         finally:
             ended.set()
 
-    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> read.Summary:
-        return (await _unpack(self._path, folder, storage, progress)).summary
+    async def unpack(self, folder: Path, store: StoreObject, progress: Progress) -> read.Summary:
+        return (await _unpack(self._path, folder, store, progress)).summary
 
 
 def is_interrupted(data_dir: Path) -> bool:
@@ -148,7 +149,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     claims = writes_shared and await owner_markers.is_unused(backend)
     if target.has_replaced_data and not target.shared_storage:
         await _protect_objects(backend, header)
-    checked = await backup.unpack(staging_dir, target.storage, progress)
+    checked = await backup.unpack(staging_dir, partial(store_object, target.storage), progress)
     await asyncio.to_thread(
         restore_tables, staging_dir / CLUSTER, staging_dir / TABLES.rstrip("/"), name=target.node
     )
@@ -175,7 +176,7 @@ async def _protect_objects(backend: Backend, header: Header) -> None:
 
 
 async def _unpack(
-    path: Path, staging_dir: Path, storage: Storage, progress: Progress
+    path: Path, staging_dir: Path, store: StoreObject, progress: Progress
 ) -> read.VerifiedBackup:
     loop = asyncio.get_running_loop()
     (staging_dir / TABLES).mkdir()
@@ -186,7 +187,7 @@ async def _unpack(
             return
         spooled = _write(staging_dir / "object", pieces)
         if spooled.checksum.hex() == name.removeprefix(OBJECTS):  # `walk` lists the others
-            asyncio.run_coroutine_threadsafe(store_object(storage, spooled), loop).result()
+            asyncio.run_coroutine_threadsafe(store(spooled), loop).result()
         progress(spooled.size)
 
     return await asyncio.to_thread(read.walk, path, take)

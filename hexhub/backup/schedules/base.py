@@ -18,7 +18,7 @@ from typing import ClassVar
 import structlog
 
 from cluster import ClusterError, Node
-from hexhub.backup import Progress, ignore_progress
+from hexhub.backup import Header, Progress, ignore_progress
 from hexhub.backup.archive.read import Summary
 from hexhub.backup.archive.write import Source
 from hexhub.backup.catalog import MANIFESTS, Entry
@@ -42,16 +42,10 @@ NAMED_MAX = 3
 
 
 class IncompleteBackup(HubError):
-    """A backup was written without the objects that could not be read."""
+    """A backup was written without the objects that could not be read, or did not fit."""
 
-    def __init__(self, name: str, missing: int, labels: list[str], omitted: int) -> None:
-        named = ", ".join(labels[:NAMED_MAX]) + (", …" if missing > NAMED_MAX else "")
-        super().__init__(
-            f"{name} is missing {missing} of its objects{f' ({named})' if labels else ''}: "
-            "run `hexhub storage verify --deep --repair`"
-            + ", or `hexhub mirror evict`"
-            * any(each.startswith("mirror ") for each in labels)
-        )
+    def __init__(self, name: str, problem: str, omitted: int = 0) -> None:
+        super().__init__(f"{name} {problem}")
         self.name, self.omitted = name, omitted
 
 
@@ -61,7 +55,15 @@ async def require_complete(source: Source, name: str, missing: set[bytes], omitt
         labels = await table_scans.read_in_thread(
             source.node.store, lambda view: objects.describe_irreplaceable(view, missing)
         )
-        raise IncompleteBackup(name, len(missing), sorted(labels.values()), omitted)
+        names = sorted(labels.values())
+        named = ", ".join(names[:NAMED_MAX]) + (", …" if len(missing) > NAMED_MAX else "")
+        problem = (
+            f"is missing {len(missing)} of its objects{f' ({named})' if names else ''}: "
+            "run `hexhub storage verify --deep --repair`"
+            + ", or `hexhub mirror evict`"
+            * any(each.startswith("mirror ") for each in names)
+        )
+        raise IncompleteBackup(name, problem, omitted)
 
 
 @dataclass(kw_only=True)
@@ -77,6 +79,8 @@ class Schedule(ABC):
     every: timedelta
     keep: int
     passphrase: str | None
+    is_secret_generated: bool = False
+    """Whether the operator may have no copy of the root secret."""
     failures: int = 0
     prune_failures: int = 0
     written_bytes: int = 0
@@ -87,6 +91,11 @@ class Schedule(ABC):
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     _ownership: BackupOwnership | None = None
     _resumed: asyncio.Event = field(default_factory=asyncio.Event)
+
+    @property
+    def needs_passphrase(self) -> bool:
+        """Whether the backups omit a root secret that would be lost with the hub."""
+        return self.is_secret_generated and self.passphrase is None
 
     @property
     @abstractmethod
@@ -100,6 +109,10 @@ class Schedule(ABC):
     @abstractmethod
     async def verify(self, name: str, progress: Progress) -> Summary:
         """Read a whole backup and verify every checksum. Raises NotFound, InvalidBackup."""
+
+    @abstractmethod
+    async def inspect(self, entry: Entry) -> Header:
+        """Check a listed backup with a few reads. Raises NotFound, InvalidBackup."""
 
     @abstractmethod
     async def has_only_empty_hubs(self) -> bool:
@@ -304,10 +317,16 @@ class Schedule(ABC):
 
     async def _record_failure(self, source: Source, error: Exception) -> None:
         self.failures += 1
-        self.last_failure = source.clock.monotonic(), type(error), describe(error)
+        message = self._describe_failure(error)
+        self.last_failure = source.clock.monotonic(), type(error), message
         if self.health is not None:
             self.health.suspect(BACKUP)
-        await _record(source, Outcome(at=source.now(), error=describe(error)))
+        await _record(source, Outcome(at=source.now(), error=message))
+
+    def _describe_failure(self, error: Exception) -> str:
+        if isinstance(error, OSError) and error.strerror:
+            return f"cannot write to {error.filename or self.location}: {error.strerror}"
+        return describe(error)
 
 
 def require_schedule(schedule: Schedule | None) -> Schedule:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from cluster import ClusterError
-from hexhub.backup import Progress
+from hexhub.backup import Header, Progress
 from hexhub.backup.archive.read import Summary
 from hexhub.backup.archive.write import Source
 from hexhub.backup.catalog import Entry
@@ -93,6 +93,12 @@ class BucketSchedule(Schedule):
             return await IncrementalBackup(bucket, await bucket.read_manifest(name)).verify(
                 progress
             )
+
+    async def inspect(self, entry: Entry) -> Header:
+        async with self._open_briefly() as bucket:
+            backup = IncrementalBackup(bucket, await bucket.read_manifest(entry.name))
+            await backup.check_briefly()
+            return backup.header
 
     async def _is_due(self, source: Source) -> bool:
         if not self._is_due_after(self._known, source.now()):

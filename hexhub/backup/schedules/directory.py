@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster import Node
-from hexhub.backup import Progress, catalog
+from hexhub.backup import Header, Progress, catalog
 from hexhub.backup.archive import read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.directory_listing import BackupFolder
@@ -153,7 +153,6 @@ class DirectorySchedule(Schedule):
             if self.keep >= last.keep and not has_freed:
                 raise Unavailable(f"the next backup is postponed after a failure: {last.error}")
         try:
-            await self._require_room(source)
             await self.run(source)
         except IncompleteBackup:
             raise  # the next one is not due yet
@@ -164,9 +163,6 @@ class DirectorySchedule(Schedule):
                 room, now = await self._measure_room(source), source.clock.monotonic()
                 self._backoff = _Backoff(describe(error), now, delay_s, room, self.keep)
             raise
-
-    async def _require_room(self, source: write.Source) -> None:
-        """Raise StorageFull, and record that failure, if the backup certainly cannot fit."""
 
     def _reserve(self, source: write.Source) -> Reserve:
         settings = source.node.settings
@@ -195,6 +191,12 @@ class DirectorySchedule(Schedule):
         if catalog.parse_name(name, ARCHIVE_SUFFIX) is None or not path.is_file():
             raise NotFound("Backup not found on this node.")
         return path
+
+    async def inspect(self, entry: Entry) -> Header:
+        backup = await open_backup(self.folder / entry.path)
+        if isinstance(backup, IncrementalBackup):
+            await backup.check_briefly()
+        return backup.header
 
     async def verify(self, name: str, progress: Progress) -> read.Summary:
         entry = catalog.parse_name(name, catalog.MANIFEST_SUFFIX)

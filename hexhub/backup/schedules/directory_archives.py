@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Container
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 
 from cluster import View
 from cluster.files import rename_durably
@@ -13,7 +14,7 @@ from hexhub.backup.archive import write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.directory_listing import BackupFolder
 from hexhub.backup.reserve import Reserve
-from hexhub.backup.schedules.base import require_complete
+from hexhub.backup.schedules.base import IncompleteBackup, require_complete
 from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.threads import run_in_thread
 from hexhub.derived import table_scans
@@ -32,16 +33,39 @@ GROWTH_MARGIN = 1.5
 @dataclass(kw_only=True)
 class ArchiveSchedule(DirectorySchedule):
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
-        """If objects cannot be read, the file is retained and IncompleteBackup is raised."""
+        """If objects cannot be read or do not fit, the file is retained and IncompleteBackup is raised."""
         folder = await self._begin(source)
         now = source.now()
         path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
+        try:
+            await self._require_room(source)
+            size, manifest = await self._write(source, path, progress, tables_only=self.tables_only)
+        except (OSError, StorageFull) as error:
+            if self.tables_only or (isinstance(error, OSError) and error.errno not in NO_SPACE):
+                raise
+            await self._write(source, path, progress, tables_only=True)
+            await self._prune(folder, source)
+            raise IncompleteBackup(
+                path.name,
+                f"has only the tables, because the packages do not fit in {self.folder}. Set "
+                "HEXHUB_BACKUP_TYPE=incremental, which stores each package once, and make room for "
+                f"one copy. To continue with archives, {self._room_advice}",
+            ) from error
+        missing, omitted = set(map(bytes.fromhex, manifest.missing)), len(manifest.omitted)
+        if not missing:
+            name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
+            await run_in_thread(rename_durably, path, self.folder / name)
+            path, self.last = self.folder / name, now
+        await self._prune(folder, source)
+        await require_complete(source, path.name, missing, omitted)
+        return Outcome(at=source.now(), file=path.name, size=size, omitted=omitted)
+
+    async def _write(
+        self, source: write.Source, path: Path, progress: Progress, *, tables_only: bool
+    ) -> tuple[int, Manifest]:
         written: list[Manifest] = []
         pieces = write.stream(
-            source,
-            passphrase=self.passphrase,
-            tables_only=self.tables_only,
-            on_manifest=written.append,
+            source, passphrase=self.passphrase, tables_only=tables_only, on_manifest=written.append
         )
         try:
             size = await write.to_file(
@@ -53,22 +77,18 @@ class ArchiveSchedule(DirectorySchedule):
             raise OSError(
                 error.errno, f"{error.strerror} ({self.folder}): {self._advice}"
             ) from error
-        missing, omitted = set(map(bytes.fromhex, written[0].missing)), len(written[0].omitted)
-        if not missing:
-            name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
-            await run_in_thread(rename_durably, path, self.folder / name)
-            path, self.last = self.folder / name, now
-        await self._prune(folder, source)
-        await require_complete(source, path.name, missing, omitted)
-        return Outcome(at=source.now(), file=path.name, size=size, omitted=omitted)
+        return size, written[0]
+
+    @property
+    def _room_advice(self) -> str:
+        free = "lower HEXHUB_BACKUP_KEEP" if self.keep > 1 else "free up space"
+        return f"{free}, or enlarge the volume"
 
     @property
     def _advice(self) -> str:
         # In this order, because the archives are no longer pruned after the switch.
         switch = ". After the next backup, set HEXHUB_BACKUP_TYPE=incremental"
-        free = "lower HEXHUB_BACKUP_KEEP" if self.keep > 1 else "free up space"
-        room = f"{free}, or enlarge the volume"
-        return room if self.tables_only else room + switch
+        return self._room_advice + ("" if self.tables_only else switch)
 
     def _reserve(self, source: write.Source) -> Reserve:
         return replace(super()._reserve(source), advice=f"Either {self._advice}")
@@ -81,19 +101,12 @@ class ArchiveSchedule(DirectorySchedule):
         return folder
 
     async def _require_room(self, source: write.Source) -> None:
-        if self.tables_only:
-            return
-        measure = partial(minimum_size, omitted=source.storage.damage)
-        needed = await table_scans.read_in_thread(source.node.store, measure)
-        if needed <= await self._measure_room(source):
-            return
-        async with self._attempt(source):
-            await self._begin(source)
-            if needed > (room := await self._measure_room(source)):
-                raise StorageFull(
-                    f"the archive was skipped: it needs at least {format_size(needed)}, but there "
-                    f"is space for {format_size(int(room))} in {self.folder}. Either {self._advice}"
-                )
+        """Raise StorageFull if the objects certainly do not fit, instead of filling the disk."""
+        if not self.tables_only:
+            measure = partial(minimum_size, omitted=source.storage.damage)
+            needed = await table_scans.read_in_thread(source.node.store, measure)
+            if needed > await self._measure_room(source):
+                raise StorageFull(f"no space left in {self.folder}")
 
     async def forecast_space(self, source: write.Source) -> str | None:
         sizes = [each.size or 0 for each in sorted(await self._own_archives(source))]
@@ -117,7 +130,7 @@ class ArchiveSchedule(DirectorySchedule):
         }
 
     async def _prune(self, folder: BackupFolder, source: write.Source) -> None:
-        """Retain this hub's newest `keep` files, and its newest `keep` complete backups.
+        """Retain this hub's newest `keep` files, complete backups, and archives with objects.
 
         Any of those may hold the only intact copy of an object: before 0.8.0, an archive with a
         corrupt object was named complete. A file is deleted only if its header names this cluster,
@@ -130,8 +143,11 @@ class ArchiveSchedule(DirectorySchedule):
         # `last` is not the newest in log order after a rollback under an older release.
         last = self.last and self.last.replace(microsecond=0)
         keep = await self._retention(folder, source)
+        with_objects = [each for each in entries if not ours[each].tables_only]
+        whole = [each for each in with_objects if each.complete]
+        retained = {*complete[-keep:], *with_objects[-keep:], *whole[-keep:]}
         for old in entries[:-keep]:
-            if old not in complete[-keep:] and old.at != last:
+            if old not in retained and old.at != last:
                 await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
 
 

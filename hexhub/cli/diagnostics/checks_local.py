@@ -45,9 +45,10 @@ def now() -> datetime:
 
 
 def check_settings(config: Config) -> Iterator[Finding]:
-    """Check the listener settings, and whether backups are scheduled and include secrets."""
+    """Check the listener settings, and whether backups are scheduled."""
     try:
         check_listening(config)
+        check_first_start(config)
     except CannotStart as error:
         yield Finding("settings", "bad", str(error), "see docs/reference/configuration.md")
     else:
@@ -66,9 +67,20 @@ def check_settings(config: Config) -> Iterator[Finding]:
             "none are scheduled",
             "set HEXHUB_BACKUP_DIR (docs/operations/backup.md)",
         )
-    elif config.backup_passphrase is None:
-        yield Finding(
-            "backups", "note", "secrets are not included", "set HEXHUB_BACKUP_PASSPHRASE_FILE"
+
+
+def check_first_start(config: Config) -> None:
+    """Raise CannotStart if a new hub would generate a root secret that none of its backups has.
+
+    A node with a secret or with tables always starts, and its checks report the problem.
+    """
+    if config.backup_dir is None or config.backup_passphrase or config.secret_key_base:
+        return
+    if not any(map(os.path.exists, (config.secret_file, config.data_dir / "cluster"))):
+        raise CannotStart(
+            "HEXHUB_BACKUP_DIR requires a passphrase, because the backups could not be restored "
+            "without the root secret that this hub generates. Set HEXHUB_BACKUP_PASSPHRASE_FILE or "
+            "HEXHUB_BACKUP_PASSPHRASE, and store a copy of the passphrase outside the hub"
         )
 
 

@@ -29,6 +29,7 @@ from hexhub.cli.maintenance.backup_locations import (
     list_entries,
 )
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
+from hexhub.cli.packages.package_export.report import ExportReport
 from hexhub.errors import StorageFull
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.formats.text.plurals import pluralize
@@ -217,6 +218,7 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
         "fingerprint": header.fingerprint,
         "secrets": header.secrets,
         "tables_only": header.tables_only,
+        "recovery": header.recovery,
         "objects": checked.objects,
         "content_bytes": checked.size,
         "missing": list(checked.missing),
@@ -363,7 +365,7 @@ def verify(
     passphrase_file: Path | None,
     as_json: bool,
 ) -> None:
-    """Verify the integrity of a backup.
+    """Verify the integrity of a backup, and print what a recovery from it needs.
 
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
@@ -371,7 +373,7 @@ def verify(
     """
     selection = Selection(file, at, include_incomplete)
 
-    async def check() -> dict[str, Any]:
+    async def check() -> tuple[dict[str, Any], str]:
         async with selection.open(options) as (name, found):
             if passphrase_file is not None and found.header.secrets == "wrapped":
                 passphrase = _passphrase(passphrase_file)
@@ -384,10 +386,11 @@ def verify(
                     err=True,
                 )
             with _progress("verified") as step:
-                return _describe_backup(name, await found.verify(step))
+                checked = await found.verify(step)
+            return _describe_backup(name, checked), checked.header.describe_recovery()
 
-    value = execute("verification", check())
-    show(value, as_json, _format_summary(value))
+    value, recovery = execute("verification", check())
+    show(value, as_json, f"{_format_summary(value)}\n{recovery}")
     if value["unreadable"] and not _is_incremental(value):
         raise Failed(
             f"irreplaceable objects in this archive that are corrupt: {len(value['unreadable'])}. "
@@ -457,6 +460,42 @@ def restore(
         text += "\nIf this hub replaces the original, then run `hexhub takeover`."
     show(value, as_json, text)
     _report_missing(file, value)
+    selection.require_newest()
+
+
+@backup.command("extract", target=STANDALONE)
+@example("/var/backups/hexhub recovered")
+@click.argument("file", type=LocationType())
+@click.argument("folder", metavar="DIR", type=click.Path(path_type=Path, file_okay=False))
+@at_option
+@include_incomplete
+@as_json
+@click.pass_obj
+def extract(
+    options: Options,
+    file: Path | S3Url,
+    folder: Path,
+    at: datetime | None,
+    include_incomplete: bool,
+    as_json: bool,
+) -> None:
+    """Write a backup's packages and documentation to DIR, without its passphrase or root secret.
+
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there. DIR
+    must be empty. Import each DIR/repos/NAME into a new hub with `hexhub import static`. The
+    objects of a tables-only backup are read from the configured storage. Exit code 10: a file was
+    omitted.
+    """
+    from hexhub.cli.maintenance.extraction import extract_packages
+
+    selection = Selection(file, at, include_incomplete)
+
+    async def work() -> ExportReport:
+        async with selection.open(options) as (_, found):
+            with _progress("read") as step:
+                return await extract_packages(options, found, folder, step)
+
+    execute("extraction", work()).finish(folder, as_json=as_json)
     selection.require_newest()
 
 

@@ -103,6 +103,10 @@ class Selection:
     async def _choose(self, source: BackupBucket | BackupFolder) -> list[catalog.Entry]:
         """Return the backups in their order, up to the selected one."""
         headers, owner = await source.read_headers(), await owner_markers.read_owner(source)
+        headers = {
+            replace(each, tables_only=bool(header and header.tables_only)): header
+            for each, header in headers.items()
+        }
         entries = catalog.order(headers, owner)
         entry, skipped = catalog.select(
             entries, self.at, include_incomplete=self.include_incomplete
@@ -119,6 +123,12 @@ class Selection:
                 "Add --include-incomplete to use the newest one.",
                 err=True,
             )
+            if entries[-1].tables_only:
+                click.echo(
+                    f"note: {entries[-1].name} lacks only the objects. If the storage is intact, "
+                    "restore that one, or the newer releases are lost",
+                    err=True,
+                )
         archives = [each for each in entries if each.complete and not each.is_incremental]
         if archives and entry.is_incremental and not entry.complete:
             click.echo(f"note: {archives[-1].name} may have the missing objects", err=True)

@@ -28,6 +28,8 @@ from hexhub.runtime.local.mounts import mount_point
 from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
 from hexhub.storage.disk.local import find_missing
 
+WITHOUT_SECRET = "If it is lost, `hexhub backup extract` recovers the packages for a new hub"
+
 
 @dataclass
 class Restore:
@@ -65,7 +67,8 @@ class Restore:
         old = carried or given
         if old is None:
             raise InvalidBackup(
-                "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
+                "this backup has no secrets: set the SECRET_KEY_BASE of the original hub. "
+                + WITHOUT_SECRET
             )
         read.verify_root_secret(backup.header, old)
         if not self.replace:
@@ -120,7 +123,7 @@ class Restore:
             own = keyring.existing_root_secret(self.node.config)
             if own is None or not _opens(backup.header, own):
                 advice = "Alternatively, set the SECRET_KEY_BASE of the original hub"
-                raise InvalidBackup(f"{error}. {advice}") from None
+                raise InvalidBackup(f"{error}. {advice}. {WITHOUT_SECRET}") from None
             if self.passphrase is not None:
                 warn(f"{error}; using this node's root secret, which matches the backup")
             return None

@@ -18,6 +18,7 @@ from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
 from hexhub.cli.common.lock_files import LockFile, read_lock
+from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -30,6 +31,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.text.eviction_warnings import describe_obstacle
 from hexhub.formats.text.plurals import pluralize
 from hexhub.formats.text.request_results import REQUEST_RESULTS
 from hexhub.schema import PUBLIC
@@ -37,15 +39,12 @@ from hexhub.schema import PUBLIC
 CONCURRENCY = 8
 FETCH_TIMEOUT_S = 900.0
 """Outlasts the hub's own timeouts and retries for a download."""
+REMOVED_ADVICE = "To evict only the releases that the upstream removed, use --removed."
 HOSTED_REASON = "it is published here"
 """The reason with which the hub skips one of its own packages."""
 EXPORT_HINT = (
     "hexhub: hosted packages are not part of a mirror export. To transfer them, run "
     "`hexhub package export DIR --lock FILE`"
-)
-OFFLINE_EVICTION = (
-    "\nThe hub is offline, so nothing will be fetched again: only an import restores these files. "
-    "To evict only the releases that the upstream removed, use --removed."
 )
 STATUS_LABELS = {"had": "already cached"}
 CIRCUIT_STATES = {
@@ -602,6 +601,18 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
         )
 
 
+def _confirm_eviction(obstacle: str, count: int) -> None:
+    if not count:
+        return
+    files = pluralize(count, "file")
+    if not deleting.at_terminal():
+        raise Failed(
+            f"nothing was evicted. {obstacle} To evict {files} anyway, add --yes. {REMOVED_ADVICE}",
+            ExitCode.USAGE,
+        )
+    deleting.confirm(f"{obstacle} {REMOVED_ADVICE}\nEvict {files}?", abort=True)
+
+
 @mirror.command("evict")
 @example("plug")
 @example("--removed")
@@ -619,6 +630,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     help="Evict only the releases that the upstream removed, of PACKAGE or of all packages.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
+@click.option("--yes", is_flag=True, help="Evict even if the files cannot be fetched again.")
 @upstream_option
 @as_json
 @click.pass_obj
@@ -629,12 +641,14 @@ def mirror_evict(
     quota: int | None,
     removed: bool,
     dry_run: bool,
+    yes: bool,
     upstream: str | None,
     as_json: bool,
 ) -> None:
     """Evict a package, one file or the least recently used files.
 
-    Packages published to this hub are not affected. An offline hub cannot fetch an evicted file again.
+    Packages published to this hub are not affected. If the hub is offline, or the upstream is paused or
+    unavailable, the command asks for confirmation, except with --removed.
     """
     if sum(each is not None for each in (removed or package, path, quota)) != 1:
         raise Failed(
@@ -643,6 +657,15 @@ def mirror_evict(
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
     body |= {"removed": True} if removed else {}  # an earlier release refuses the field
     query = select_upstream(options, upstream)
+    obstacle = None
+    if not (removed or yes):
+        status = options.request("GET", "/mirror/stats", query=query)["upstream"]
+        obstacle = describe_obstacle(status["offline"], status.get("paused"), status["circuit"])
+    if obstacle and not dry_run:
+        preview = options.request(
+            "POST", "/mirror/evict", query=query, body=body | {"dry_run": True}
+        )
+        _confirm_eviction(obstacle, len(preview))
     value = options.request("POST", "/mirror/evict", query=query, body=body)
     rows = [(row["path"], format_size(row["size"]), _last_use(row)) for row in value]
     size = format_size(sum(row["size"] for row in value))
@@ -651,7 +674,6 @@ def mirror_evict(
         format_table(rows, ("FILE", "SIZE", "LAST USED"))
         + f"\n\n{pluralize(len(rows), 'file')}, {size} {verb}"
     )
-    if not as_json and not all(row.get("removed_at") for row in value):
-        status = options.request("GET", "/mirror/stats", query=query)["upstream"]
-        text += OFFLINE_EVICTION * (status["offline"] and not status.get("paused"))
+    if obstacle and dry_run and rows:
+        text += f"\n{obstacle} {REMOVED_ADVICE}"
     show(value, as_json, text)

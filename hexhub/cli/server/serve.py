@@ -65,6 +65,7 @@ def serve(
     # Imported here: no other command needs the server, and all should start quickly.
     import uvloop
 
+    from hexhub.cli.diagnostics.checks_local import check_first_start
     from hexhub.node import serving
     from hexhub.node.event_loop import EventLoop
     from hexhub.runtime.telemetry import logs
@@ -72,6 +73,7 @@ def serve(
     gc.freeze()  # modules live until the process exits
     config = _read_config(options)
     check_extra(config.storage_type, config.backup_dir)
+    check_first_start(config)
     file = logs.open_file(config.log_file, config.log_file_max)
     log = logs.configure(config.log_format, config.log_level, file)
     try:

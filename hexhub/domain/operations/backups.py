@@ -14,7 +14,8 @@ from hexhub.schema import Setting
 BACKUPS = "backups"
 BACKUP_LEASE = "backup_lease"
 BACKUP_VOTERS = "backup_voters"
-NODES_MAX = 32
+FAILED_VERIFICATIONS = "backup_verifications"
+NODES_MAX = FAILURES_MAX = 32
 LEASE = timedelta(minutes=2)
 
 
@@ -40,6 +41,13 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A problem of earlier backups, such as why they were not pruned."""
     omitted: int = 0
     """The number of unreadable cached files."""
+    last_success: Outcome | None = None
+    """After a failure, the same node's latest complete backup."""
+
+    @property
+    def success(self) -> Outcome | None:
+        """The node's latest complete backup."""
+        return self if self.error is None else self.last_success
 
 
 def outcomes(view: View) -> dict[str, Outcome]:
@@ -50,9 +58,31 @@ def outcomes(view: View) -> dict[str, Outcome]:
 
 def record_outcome(tx: Transaction, node: str, outcome: Outcome) -> None:
     """Store a node's backup result. Beyond `NODES_MAX` nodes, the oldest results are dropped."""
-    known = outcomes(tx) | {node: outcome}
+    known = outcomes(tx)
+    if outcome.error is not None and node in known:
+        outcome = msgspec.structs.replace(outcome, last_success=known[node].success)
+    known[node] = outcome
     newest = sorted(known.items(), key=lambda each: each[1].at)[-NODES_MAX:]
     tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(dict(newest))))
+
+
+def latest_success(view: View) -> tuple[str, Outcome] | None:
+    """Return the latest complete backup, and the node that created it."""
+    found = [(node, each.success) for node, each in outcomes(view).items() if each.success]
+    return max(found, key=lambda each: each[1].at, default=None)
+
+
+def failed_verifications(view: View) -> dict[str, str]:
+    """Return why each backup failed its last verification, by file name."""
+    stored = settings.get(view, FAILED_VERIFICATIONS)
+    return msgspec.json.decode(stored, type=dict[str, str]) if stored else {}
+
+
+def record_verification(tx: Transaction, file: str, error: str | None) -> None:
+    """Store the result of a verification. Only the failures of the newest backups are retained."""
+    known = failed_verifications(tx) | {file: error or ""}
+    failed = sorted(each for each in known.items() if each[1])[-FAILURES_MAX:]
+    tx.put(Setting(name=FAILED_VERIFICATIONS, value=msgspec.json.encode(dict(failed))))
 
 
 def configured_voters(view: View, cluster: str) -> dict[str, bool]:

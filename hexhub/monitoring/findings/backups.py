@@ -24,17 +24,23 @@ def report_unreadable(reason: str) -> Finding:
 
 
 def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
-    """Report a foreign destination, and failed or overdue backups."""
-    if status.get("tables_only"):
+    """Report a foreign destination, and backups that failed, are overdue or cannot be restored."""
+    latest, backup = status["latest_result"] or {}, status.get("latest_backup") or {}
+    if status.get("needs_passphrase"):
         yield Finding(
             "backup content",
-            "note",
-            "tables only: scheduled archives cannot restore a removed package or a lost bucket",
-            "set HEXHUB_BACKUP_DIR to s3://BUCKET/PREFIX, or HEXHUB_BACKUP_TYPE=incremental "
-            "(docs/operations/backup.md)",
+            "bad",
+            "backups lack the generated root secret, so they cannot restore this hub if it is lost",
+            "set HEXHUB_BACKUP_PASSPHRASE_FILE on every voter, store a copy outside the hub, and "
+            "run `hexhub backup run`",
         )
-    latest = status["latest_result"] or {}
+    elif backup.get("lacks_secret"):
+        message = f"{backup['name']} lacks the generated root secret"
+        yield Finding("backup content", "bad", message, "hexhub backup run")
     if problem := status["problem"] or latest.get("error"):
+        if backup:
+            at = f"{datetime.fromisoformat(backup['at']):%Y-%m-%d %H:%M} UTC"
+            problem += f" (last complete backup: {backup['problem'] or at})"
         yield Finding(ABOUT, "bad", problem, status.get("command") or RUN)
         return
     if (warning := status.get("space_warning")) and status.get("incremental"):
@@ -66,6 +72,9 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
             )
         else:
             place = f"on {author}, which has another backup directory"
+    if problem := backup.get("problem"):
+        yield Finding(ABOUT, "bad", problem, "check the destination, then run `hexhub backup run`")
+        return
     times = [each["created_at"] for each in status["backups"] if each["complete"]]
     if latest and not status["location"].startswith("s3://"):
         times.append(latest["at"])  # the file may be in another member's directory

@@ -55,7 +55,8 @@ class CheckInputs:
             return sum(each["failed"] + each["wrong"] for each in results)
         if source.route == "/backups" and hub.backups is not None:
             with hub.store.view() as view:
-                return reloads, backups.outcomes(view), takeovers.locations(hub)
+                records = backups.outcomes(view), backups.failed_verifications(view)
+                return reloads, records, takeovers.locations(hub)
         if source.route == "/cluster/clocks":
             return [each.name for each in hub.node.members() if each.reachable]
         if source.route == "/mirror/trust":

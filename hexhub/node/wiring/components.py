@@ -327,14 +327,16 @@ def backup_schedule(config: Config, clock: Clock) -> Schedule | None:
             every=config.backup_every,
             keep=config.backup_keep,
             passphrase=passphrase,
+            is_secret_generated=config.secret_is_generated,
         )
     build: Callable[..., Schedule] = partial(IncrementalDirectorySchedule, scratch=scratch)
-    if config.backup_type == "archive":
-        build = partial(ArchiveSchedule, tables_only=config.storage_type != "local")
+    if config.backup_type != "incremental":
+        build = partial(ArchiveSchedule, tables_only=config.backup_type == "tables-only")
     return build(
         folder=config.backup_dir,
         check_volume=BackupVolume(config.backup_dir, config.data_dir).require_mounted,
         every=config.backup_every,
         keep=config.backup_keep,
         passphrase=passphrase,
+        is_secret_generated=config.secret_is_generated,
     )

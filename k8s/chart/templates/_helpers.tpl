@@ -42,6 +42,7 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- if $value }}{{ $_ := set $found (print "HEXHUB_BACKUP_" (get $names $key)) (toString $value) }}{{ end -}}
 {{- end -}}
 {{- end -}}
+{{- if include "hexhub.backupsLackRootSecret" . }}{{ $_ := set $found "HEXHUB_SECRET_IS_GENERATED" "true" }}{{ end -}}
 {{- with .Values.s3 -}}
 {{- if .bucket -}}
 {{- $_ := merge $found (dict "STORAGE_TYPE" "s3" "S3_BUCKET" .bucket) -}}

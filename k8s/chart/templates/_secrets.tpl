@@ -105,6 +105,26 @@ only while NAME is missing.
 {{- end -}}
 {{- end }}
 
+{{/* Non-empty if the chart generates the root secret, and the scheduled backups would omit it. */}}
+{{- define "hexhub.backupsLackRootSecret" -}}
+{{- $given := merge dict (.Values.settings | default dict) (.Values.secrets.settings | default dict) -}}
+{{- $isGenerated := and .Values.secrets.generate (not .Values.secrets.existing) (not .Values.secrets.secretKeyBase) -}}
+{{- $hasPassphrase := or $given.HEXHUB_BACKUP_PASSPHRASE $given.HEXHUB_BACKUP_PASSPHRASE_FILE -}}
+{{- if and $isGenerated (or (.Values.backup).destination $given.HEXHUB_BACKUP_DIR) (not $hasPassphrase) -}}
+true
+{{- end -}}
+{{- end }}
+
+{{/* Refuses only a new hub. An existing or restored one keeps running, and reports a problem. */}}
+{{- define "hexhub.checkBackupPassphrase" -}}
+{{- $stored := include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) -}}
+{{- $copy := include "hexhub.storedRootSecret" (list .Release.Namespace (include "hexhub.fallbackSecret" .)) -}}
+{{- $hasData := or .Release.IsUpgrade $stored $copy (.Values.restore).from (.Values.recover).pod -}}
+{{- if and (include "hexhub.backupsLackRootSecret" .) (not $hasData) -}}
+{{- fail "Backups require a passphrase, because they could not be restored without the root secret that this chart generates. Set secrets.settings.HEXHUB_BACKUP_PASSPHRASE, and store a copy outside the cluster." -}}
+{{- end -}}
+{{- end }}
+
 {{/* Changes with the secret settings. A new root secret needs more than a rolling restart. */}}
 {{- define "hexhub.secretsChecksum" -}}
 {{- $existing := dict -}}

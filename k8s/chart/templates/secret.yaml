@@ -3,6 +3,7 @@ Helm resets the objects of a release on every upgrade and rollback, so the root 
 them. This hook creates its Secret, and is not rendered again while that Secret exists.
 */ -}}
 {{- include "hexhub.checkRootSecret" . }}
+{{- include "hexhub.checkBackupPassphrase" . }}
 {{- $stored := include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) }}
 {{- if and (not .Values.secrets.existing) (not (include "hexhub.secretIsPinned" .)) (or (not $stored) (include "hexhub.secretIsUnprotected" .)) }}
 {{- if not .Values.secrets.generate }}

@@ -7,6 +7,7 @@ from hexhub.actions.node_status import takeovers
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedules.base import IncompleteBackup, require_schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
+from hexhub.backup.schedules.latest import list_and_check
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
 from hexhub.errors import MemberTooOld, StorageFull, Unavailable
@@ -28,7 +29,8 @@ routes = Routes(operator_pipeline)
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
     created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
     latest_result: object|null, latest_node: str|null, tables_only: bool, space_warning: str|null,
-    incremental: bool, state: str, reason: str, command: str|null}""",
+    latest_backup: object|null, needs_passphrase: bool, incremental: bool,
+    state: str, reason: str, command: str|null}""",
 )
 async def list_backups(hub: Hub) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
@@ -37,7 +39,7 @@ async def list_backups(hub: Hub) -> object:
         outcomes = backups.outcomes(view)
     latest_node = max(outcomes, key=lambda name: outcomes[name].at, default=None)
     try:
-        entries = await schedule.entries()
+        entries, latest = await list_and_check(schedule, hub.node)
     except OSError as error:
         raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
     space_warning = None
@@ -63,6 +65,8 @@ async def list_backups(hub: Hub) -> object:
         **state._asdict(),
         "latest_result": outcomes[latest_node] if latest_node else None,
         "latest_node": latest_node,
+        "latest_backup": latest,
+        "needs_passphrase": schedule.needs_passphrase,
         "space_warning": space_warning,
         "incremental": schedule.incremental,
         "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,

@@ -7,9 +7,11 @@ import asyncio
 from aiohttp.web import StreamResponse
 
 from hexhub.backup import InvalidBackup
+from hexhub.backup.catalog import Entry
 from hexhub.backup.schedules.base import Schedule, require_schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule
+from hexhub.backup.schedules.latest import list_and_check
 from hexhub.backup.threads import run_in_thread
 from hexhub.domain.core import audit
 from hexhub.domain.core.typed_names import abbreviate
@@ -40,11 +42,12 @@ routes = Routes(pipeline.administration)
 async def show(call: Call) -> StreamResponse:
     """List the backups of the member that ran the latest one, and each node's latest result."""
     hub, schedule = call.hub, call.hub.backups
-    files, location = [], None
+    files: list[Entry] = []
+    location = latest = None
     try:
         async with asyncio.timeout(hub.timings.backup_listing_s):
-            files = await schedule.entries() if schedule else []
             if schedule:
+                files, latest = await list_and_check(schedule, hub.node)
                 ownership = await schedule.read_ownership(hub.backup_source())
                 location = location_state.present(ownership, "backups")
     except TimeoutError:
@@ -59,6 +62,7 @@ async def show(call: Call) -> StreamResponse:
             holder_problem = str(error)
     with hub.store.view() as view:
         outcomes = sorted(backups.outcomes(view).items())
+        failures = backups.failed_verifications(view)
     status = hub.node.status()
     return pipeline.page(
         "backups.html",
@@ -69,6 +73,8 @@ async def show(call: Call) -> StreamResponse:
         tables_only=isinstance(schedule, DirectorySchedule) and schedule.tables_only,
         location=location,
         outcomes=outcomes,
+        latest=latest,
+        failed_verifications=failures,
         holder=holder,
         holder_problem=holder_problem,
         node=status.node,
@@ -105,7 +111,7 @@ async def verify(call: Call) -> StreamResponse:
     if all(entry.name != name for entry in await schedule.entries()):
         raise NotFound("Backup not found on this node.")
     id = await call.hub.jobs.begin(
-        call.origin, "backup.verify", name, verification_job(schedule, name), unit="bytes"
+        call.origin, "backup.verify", name, verification_job(call.hub, schedule, name), unit="bytes"
     )
     return jobs.redirect_to_job(id)
 
@@ -147,10 +153,19 @@ def backup_job(hub: Hub, schedule: Schedule) -> Work:
     return work
 
 
-def verification_job(schedule: Schedule, name: str) -> Work:
-    """Return a job that verifies a backup."""
+def verification_job(hub: Hub, schedule: Schedule, name: str) -> Work:
+    """Return a job that verifies a backup, and records the result for the page and the checks."""
 
     async def work(progress: Progress) -> str:
+        try:
+            result = await verify_backup(progress)
+        except InvalidBackup as error:
+            await hub.store.transact(backups.record_verification, name, describe(error))
+            raise
+        await hub.store.transact(backups.record_verification, name, None)
+        return result
+
+    async def verify_backup(progress: Progress) -> str:
         checked = await schedule.verify(name, progress.step)
         if missing := len(checked.missing) + (0 if schedule.in_bucket else checked.lost_files):
             raise InvalidBackup(
@@ -166,7 +181,8 @@ def verification_job(schedule: Schedule, name: str) -> Work:
         return (
             f"Backup verified: {pluralize(checked.files, 'file')}, "
             f"{content}, {size(checked.size)}, "
-            f"as of {checked.header.created_at:%Y-%m-%d %H:%M} UTC, key {checked.header.fingerprint}."
+            f"as of {checked.header.created_at:%Y-%m-%d %H:%M} UTC, key {checked.header.fingerprint}. "
+            + checked.header.describe_recovery()
         )
 
     return work

@@ -15,7 +15,7 @@ def remaining_steps(call: Call) -> set[str]:
     hub, schedule = call.hub, call.hub.backups
     with hub.store.view() as view:
         outcomes = backups.outcomes(view).values()  # another member may run the backups
-        has_backup = any(each.error is None for each in outcomes)
+        has_backup = any(each.success for each in outcomes)
         incomplete = {
             "url": is_loopback(urlsplit(hub.url).hostname or ""),
             "proxy": "X-Forwarded-For" in call.request.headers and not hub.limits.proxies,

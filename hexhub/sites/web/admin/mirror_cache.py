@@ -15,6 +15,7 @@ from hexhub.domain.core import audit
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.packages.version import Version
+from hexhub.formats.text.eviction_warnings import describe_obstacle
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -110,6 +111,7 @@ async def list_cached(call: Call) -> StreamResponse:
         "mirror_cache_list.html",
         mirror=mirror,
         wanted=wanted,
+        after_eviction=_describe_return(mirror),
         found=[(each, _shadow(call, mirror, each.name)) for each in part],
         pager_of=pager,
         overall=overall,
@@ -138,6 +140,7 @@ async def show(call: Call) -> StreamResponse:
     return pipeline.page(
         "mirror_cache.html",
         is_offline=mirror.offline_fill.is_offline,
+        after_eviction=_describe_return(mirror),
         name=name,
         versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
         others=[
@@ -195,14 +198,27 @@ def _version(
 async def evict(call: Call) -> StreamResponse:
     """Evict the selected packages. A connected hub fetches them again on request."""
     mirror, names = require_mirror(call), await _selected_names(call)
-    if "all" in call.body and mirror.offline_fill.is_offline and mirror.upstream.settings.complete:
-        lockouts.confirm_text(
-            call,
-            f"This removes {pluralize(len(names), 'package')} from an offline hub. Only an import, "
-            "a backup or a connection to the upstream can restore them.",
-        )
+    if names:
+        _confirm_eviction(call, mirror, pluralize(len(names), "package"))
     work = eviction_job(call.hub, mirror, names)
     return await _start_job(call, "mirror.evict", names, work)
+
+
+def _find_obstacle(mirror: Mirror) -> str | None:
+    settings = mirror.upstream.settings
+    return describe_obstacle(settings.offline, settings.paused, mirror.upstream.circuit.state)
+
+
+def _confirm_eviction(call: Call, mirror: Mirror, what: str) -> None:
+    if obstacle := _find_obstacle(mirror):
+        lockouts.confirm_text(call, f"This removes {what} from the cache. {obstacle}")
+
+
+def _describe_return(mirror: Mirror) -> str:
+    """State whether and when evicted files are fetched again."""
+    if mirror.upstream.settings.complete:
+        return _find_obstacle(mirror) or "The complete mirror downloads removed files again."
+    return _find_obstacle(mirror) or "Removed files are fetched again on the next request."
 
 
 @routes.post("/cached-packages/refresh", allow=pipeline.WRITE_ACCESS)
@@ -259,7 +275,7 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             progress.step(len(batch))
             await asyncio.sleep(0)
         await mirror.flush()
-        return f"{pluralize(files, 'file')} removed from the cache."
+        return f"{pluralize(files, 'file')} removed from the cache. {_describe_return(mirror)}"
 
     return work
 
@@ -309,6 +325,8 @@ async def evict_version(call: Call) -> StreamResponse:
     )
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in mirror.cached.of_package(name) if row.path in paths]
+    if not all(row.removed_at for row in rows):
+        _confirm_eviction(call, mirror, f"{name} {version}")
     mirror.eviction.evict(rows)
     await mirror.flush()
     await mirror.prefetched.unmark(paths)

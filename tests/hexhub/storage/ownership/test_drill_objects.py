@@ -1,7 +1,9 @@
 """A restore into the bucket of a running hub leaves no lasting change there."""
 
 from datetime import timedelta
+from functools import partial
 
+from hexhub.backup.restored_objects import store_object
 from hexhub.backup.restoring.restore import FileBackup
 from hexhub.storage.backends import layers_of
 from hexhub.storage.s3 import storage as s3
@@ -36,7 +38,9 @@ async def test_intact_objects_are_skipped_and_removed_ones_are_erased_again(
         assert (await node("package", "remove", "hexpm/leaked", "--reason=Leak")).code == 0
         await run_task(node.hub, "removed_objects")
         before = await versions()
-        await FileBackup(archive).unpack(tmp_path, hub.storage, lambda size: None)
+        await FileBackup(archive).unpack(
+            tmp_path, partial(store_object, hub.storage), lambda size: None
+        )
         assert (len(before), len(await versions())) == (1, 2)
         assert await hub.files.collector.sweep(-60) == 1
         assert await versions() == before
