@@ -18,6 +18,7 @@ from hexhub.cli.common import progress, transfers
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.cli.framework import deleting, input_files
+from hexhub.cli.framework.export_report import ExportReport
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -29,7 +30,6 @@ from hexhub.cli.maintenance.backup_locations import (
     list_entries,
 )
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
-from hexhub.cli.packages.package_export.report import ExportReport
 from hexhub.errors import StorageFull
 from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.formats.text.plurals import pluralize

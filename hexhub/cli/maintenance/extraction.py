@@ -22,8 +22,8 @@ from hexhub.backup import TABLES, Progress, scratch, table_check
 from hexhub.backup.restored_objects import StoreObject
 from hexhub.backup.restoring.restore import Backup
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.export_report import ExportReport
 from hexhub.cli.framework.node import Failed, Options
-from hexhub.cli.packages.package_export.report import ExportReport
 from hexhub.config import Config
 from hexhub.domain.catalog import package_export
 from hexhub.errors import NotFound

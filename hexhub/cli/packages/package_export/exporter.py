@@ -14,6 +14,7 @@ from pathlib import Path
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
+from hexhub.cli.framework.export_report import ExportReport
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.packages.package_export.directory import (
@@ -22,7 +23,6 @@ from hexhub.cli.packages.package_export.directory import (
     open_directory,
     read_last_export,
 )
-from hexhub.cli.packages.package_export.report import ExportReport
 from hexhub.cli.packages.package_export.source import (
     ExportSource,
     HostedRelease,
