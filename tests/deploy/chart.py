@@ -37,7 +37,8 @@ SETS: dict[str, dict[str, Any]] = {
             "destination": "s3://copies/hub",
             "endpoint": "http://vault:9901",
             "region": "eu",
-        }
+        },
+        "secrets": {"settings": {"HEXHUB_BACKUP_PASSPHRASE": "a passphrase for backups"}},
     },
     "behind an ingress": {
         "url": "https://hex.acme.example",

@@ -155,6 +155,26 @@ def test_network_file_systems_cause_a_warning() -> None:
     assert "network file system" not in rendered({"storage": {"class": "gp3"}})["NOTES.txt"]
 
 
+@pytest.mark.parametrize(
+    "destination",
+    [{"backup": {"destination": "s3://b/p"}}, {"settings": {"HEXHUB_BACKUP_DIR": "/b"}}],
+)
+def test_backups_of_a_generated_root_secret_require_a_passphrase(destination) -> None:
+    rendered({})
+    import helm_python
+
+    with pytest.raises(helm_python.HelmError, match=r"secrets\.settings\.HEXHUB_BACKUP_PASSPHRASE"):
+        rendered(destination)
+    for secrets in (
+        {"settings": {"HEXHUB_BACKUP_PASSPHRASE": "a passphrase for backups"}},
+        {"secretKeyBase": "s" * 64},
+        {"existing": "mine"},
+    ):
+        assert "SECRET_IS_GENERATED" not in str(rendered(destination | {"secrets": secrets}))
+    # A restore is never refused, and its hub reports the problem.
+    assert "SECRET_IS_GENERATED" in str(rendered(destination | {"restore": {"from": "s3://b/p"}}))
+
+
 @pytest.mark.parametrize("values", [{"replicas": 2}, {"replica": 3}, {"url": "hub.example.org"}])
 def test_wrong_values_are_refused(values: dict[str, Any]) -> None:
     rendered({})

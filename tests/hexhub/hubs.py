@@ -29,6 +29,7 @@ from cluster import Transaction
 from hexhub import config
 from hexhub.domain.accounts import organizations, users
 from hexhub.domain.auth import keys
+from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.crypto import signing_key
@@ -144,9 +145,12 @@ class Person:
         return await self.request("DELETE", path, **more)
 
     async def publish(
-        self, tarball: bytes, *, repository: str | None = None, replace: bool | None = None
+        self, tarball: bytes, *, repository: str | None = None, replace: bool | None = True
     ) -> Response:
-        """Publish through the route that reads the package's name from the tarball."""
+        """Publish through the route that reads the package's name from the tarball.
+
+        `replace=None` omits the parameter.
+        """
         prefix = f"/repos/{repository}" if repository else ""
         query = "" if replace is None else f"?replace={str(replace).lower()}"
         return await self.post(f"/api{prefix}/publish{query}", data=tarball)
@@ -287,6 +291,13 @@ class TestHub:
                 lambda tx, member: tx.put(member),
                 Membership(organization=name, username=username, role=role),
             )
+
+    async def make_mutable(self, organization: str) -> None:
+        """Let an organization replace and revert its releases at any time."""
+        given = {"immutable_releases": False}
+        await self.hub.store.transact(
+            publishing_rules.change, OPERATOR, organization, "", given, self.hub.now()
+        )
 
 
 async def allow_public_packages(hub: Hub) -> None:

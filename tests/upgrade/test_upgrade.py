@@ -288,3 +288,15 @@ def _upgrade(tmp_path: Path, before: Path, after: Path) -> None:
         check(members.leader)
     finally:
         members.stop()
+
+
+@pytest.mark.parametrize("number", FORMATS)
+def test_a_backup_of_an_earlier_format_yields_its_packages(number: str, tmp_path: Path) -> None:
+    backup, folder = str(ARCHIVES / f"backup-{number}.tar.gz"), tmp_path / "recovered"
+    command = [sys.executable, "-m", "hexhub", "backup", "extract", backup, str(folder)]
+    output = run(command, cwd=ROOT, environment={"PATH": os.environ["PATH"]})
+    assert output.code == 0, output
+    assert {each.name for each in folder.glob("repos/*")} >= {"acme", "hexpm"}
+    assert (folder / "repos/acme/packages/inner").exists()
+    assert list(folder.glob("repos/acme/tarballs/inner-*.tar"))
+    assert list(folder.glob("repos/hexpm/docs/*.tar.gz"))

@@ -36,8 +36,7 @@ async def list_and_check(schedule: Schedule, node: Node) -> tuple[list[Entry], L
     latest = LatestBackup(outcome.file, author, outcome.at)
     entry = next((each for each in entries if each.name == outcome.file), None)
     if entry is None:
-        others = {each.name for each in node.members()} - {node.status().node}
-        if author in others:
+        if author in _other_members(node):
             return entries, latest
         return entries, replace(
             latest, problem=f"{latest.name} is missing from {schedule.location}"
@@ -51,3 +50,7 @@ async def list_and_check(schedule: Schedule, node: Node) -> tuple[list[Entry], L
     except (InvalidBackup, NotFound) as error:
         damage = str(error)
     return entries, replace(latest, problem=damage and f"{latest.name} is damaged: {damage}")
+
+
+def _other_members(node: Node) -> set[str]:
+    return {each.name for each in node.members()} - {node.status().node}

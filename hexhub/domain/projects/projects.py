@@ -105,7 +105,7 @@ def of_organization(view: View, organization: str) -> dict[str, list[ProjectLock
 
 
 def _order(lock: ProjectLock) -> tuple[int, datetime, str]:
-    place = MAIN.index(lock.ref) if lock.ref in MAIN else len(MAIN)
+    place = MAIN.index(lock.ref) if lock.ref in MAIN else len(MAIN) + is_tag(lock)
     return place, lock.created_at, lock.ref
 
 
@@ -293,13 +293,12 @@ def remove(
         raise NotFound(f"{organization}/{project} has no lock file for {ref}")
     for lock in chosen[-REMOVE_MAX:]:
         delete_lock(tx, lock, now)
-    if len(chosen[-REMOVE_MAX:]) == len(
-        locks
-    ):  # a later project of this name must not inherit them
+    has_more = len(chosen) > REMOVE_MAX
+    if len(chosen) == len(locks) and not has_more:  # a later project must not inherit them
         for accepted in list(tx.scan(AcceptedAdvisory, organization, project)):
             tx.delete(accepted)
     _record(tx, origin, "project.remove", chosen[0], ref, now)
-    return len(chosen) > REMOVE_MAX
+    return has_more
 
 
 def _record(

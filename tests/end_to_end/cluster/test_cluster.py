@@ -182,11 +182,11 @@ def test_writes_continue_after_a_leader_crash_and_the_old_leader_catches_up(
 
 
 def _until_published(node: MemberNode, content: bytes, key: str) -> Response:
-    """Publish again while there is no leader; 422 when it is there already."""
+    """Publish again while there is no leader; 200 when it is there already."""
 
     def once() -> Response | None:
         response = node.publish(content, key)
-        return response if response.status in (201, 422) else None
+        return response if response.status in (200, 201) else None
 
     return until(once, "published")
 

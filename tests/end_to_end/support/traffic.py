@@ -81,8 +81,8 @@ class Traffic:
             content = package(name)
             while not self._ended.is_set():
                 status = self._status(self._publish_once, number, name, content)
-                # 422: an earlier attempt published it, but its response was lost.
-                if status in (201, 422):
+                # 200, or 422 before 0.12.0: an earlier attempt's response was lost.
+                if status in (200, 201, 422):
                     self.seen[name] = sha256(content)
                     break
                 self.failed_writes.append(f"{name}: {status}")

@@ -9,6 +9,7 @@ import pytest
 
 from hexhub.backup import catalog
 from hexhub.backup.directory_listing import BackupFolder
+from hexhub.backup.schedules import latest
 from hexhub.domain.operations import backups
 from tests.hexhub.backup.command_support import SECRET, printed_json
 from tests.hexhub.browser import Browser
@@ -81,15 +82,15 @@ async def test_unreadable_storage_is_reported_and_does_not_block_a_restore(tmp_p
 @pytest.mark.parametrize("tables_only", [False, True])
 async def test_commands_and_pages_identify_a_tables_only_archive(tmp_path, settings, tables_only):
     folder = settings["HEXHUB_BACKUP_DIR"]
+    settings["HEXHUB_BACKUP_TYPE"] = "tables-only" if tables_only else "archive"
     async with operated(tmp_path, **settings) as node:
-        node.hub.hub.backups.tables_only = tables_only
         assert (await node("backup", "run")).code == 0
         for command in (("backup", "list"), ("backup", "list", folder)):
             assert ("tables-only" in (await node(*command)).err) == tables_only
             (entry,) = json.loads((await node(*command, "--json")).out)["backups"]
             assert (entry["complete"], entry["tables_only"]) == (True, tables_only)
         assert ("tables only" in (await node("backup", "verify", folder)).out) == tables_only
-        assert ("note: tables only" in await doctor(node)) == tables_only
+        assert "tables only" not in await doctor(node)  # the operator chose it
         await node.hub.user("root", password="correct horse battery", admin=True)
         browser = Browser(node.hub)
         await browser.sign_in("root", "correct horse battery")
@@ -140,9 +141,12 @@ async def report_after_a_backup_elsewhere(node):
     return await doctor(node)
 
 
-async def test_doctor_names_the_member_that_has_the_latest_archive(tmp_path, settings):
+async def test_doctor_names_the_member_that_has_the_latest_archive(tmp_path, settings, monkeypatch):
     async with operated(tmp_path, **settings) as node:
-        assert "UTC on hub2" in await report_after_a_backup_elsewhere(node)
+        with monkeypatch.context() as patch:
+            patch.setattr(latest, "_other_members", lambda node: {"hub2"})
+            assert "UTC on hub2" in await report_after_a_backup_elsewhere(node)
+        assert "bad: elsewhere is missing" in await doctor(node)  # hub2 has left with it
 
 
 async def test_doctor_fails_if_members_back_up_to_different_prefixes(tmp_path, settings, s3_server):

@@ -24,7 +24,12 @@ A, B = b"a" * 32, b"b" * 32
 
 def header(cluster="ours", applied=1, *, empty=False, epoch=catalog.FIRST_EPOCH):
     return SimpleNamespace(
-        cluster=cluster, applied=applied, empty=empty, is_dispensable=empty, epoch=epoch
+        cluster=cluster,
+        applied=applied,
+        empty=empty,
+        is_dispensable=empty,
+        epoch=epoch,
+        tables_only=False,
     )
 
 

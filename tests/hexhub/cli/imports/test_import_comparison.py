@@ -141,6 +141,7 @@ async def test_changes_on_the_hub_are_listed_and_not_undone(scene):
         scene.source.add(package("oak", version), retired="leaks", docs=docs(), owners=owners)
     scene.source.add(package("pine"))
     assert (await scene.hub())[0] == 0
+    await scene.node.hub.make_mutable(scene.repository)
     api = f"/api/repos/{scene.repository}/packages"
     for path in ("releases/1.0.0/retire", "releases/1.0.0/docs", "releases/2.0.0", "owners/nora"):
         assert (await scene.mara.delete(f"{api}/oak/{path}")).status == 204

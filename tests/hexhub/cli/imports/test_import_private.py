@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from hexhub.schema import Rule
 from hexhub.sites import repo_mirror
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.cli.commands import operated
+from tests.hexhub.cli.commands import operated, serving
 from tests.hexhub.mirrors import mirroring
 from tests.hexhub.packages import docs, package
 from tests.support.source_registry import FINGERPRINT, Registry
@@ -28,7 +29,7 @@ class Migration:
 
     async def run(self, line):
         line = line.replace("https://old.example.com", self.source.url)
-        line = re.sub(r"old\.(pem|key)", lambda found: str(self.folder / found[0]), line)
+        line = re.sub(r"old\.(pem|key|yaml)", lambda found: str(self.folder / found[0]), line)
         return await self.node(*shlex.split(line)[1:], XDG_CACHE_HOME=str(self.folder))
 
     async def run_guide(self, *, for_hexhub, more=""):
@@ -68,6 +69,26 @@ async def test_the_guide_moves_private_packages(migration):
     tarball = await migration.mara.get("/repos/acme/tarballs/ledger-1.0.0.tar")
     assert tarball.body == package("ledger")
     assert (await migration.mara.get("/repos/acme/docs/ledger-1.0.0.tar.gz")).status == 200
+
+
+async def test_the_guide_carries_the_rules_and_approvals_over(migration):
+    source, guide = migration.source, GUIDE.read_text()
+    for hub in (source, migration.node.hub):
+        await hub.user("olaf")
+    await migration.node.hub.user("nora")
+    await migration.nora.post("/api/orgs/acme/members", {"name": "olaf", "role": "admin"})
+    async with serving(source) as old:
+        assert (await old("org", "publishing", "acme", "--approvals", "1")).code == 0
+        assert (await old("rules", "deny", "acme/ledger")).code == 0
+        assert "hexhub export > old.yaml" in guide
+        (migration.folder / "old.yaml").write_text((await old("export")).out)
+    await source.hub.store.transact(lambda tx: [tx.delete(row) for row in list(tx.scan(Rule))])
+    assert (await migration.run_guide(for_hexhub=True)).code == 0
+    for line in re.findall(r"^hexhub apply .*", guide, re.MULTILINE):
+        assert (await migration.run(line)).code == 0
+    assert (await migration.mara.get("/repos/acme/tarballs/ledger-1.0.0.tar")).status != 200
+    staged = await migration.mara.publish(package("core"), repository="acme")
+    assert "awaiting approval" in staged.headers["X-Hex-Message"]
 
 
 @pytest.mark.parametrize("has_header", [True, False], ids=["current", "before 0.6.0"])

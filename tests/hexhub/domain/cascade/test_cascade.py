@@ -93,7 +93,7 @@ async def test_private_protections_outlive_the_last_release(hub, mara):
     assert (await mara.delete("/api/repos/acme/packages/core/releases/1.0.0")).status == 204
     assert rows(hub, s.Package) == []
     assert (await mara.publish(package("core", "1.0.0", "x"), repository="acme")).status == 403
-    assert [row.approvals for row in rows(hub, s.PublishingRules)] == [1]
+    assert [row.approvals for row in rows(hub, s.PublishingRules) if row.package] == [1]
     assert [row.keep for row in rows(hub, s.Retention)] == [1]
     await operate(hub, publishers.restrict, "acme", "core", False)
     assert (await mara.publish(package("core", "1.0.0", "x"), repository="acme")).status == 201
@@ -152,7 +152,10 @@ async def test_move_respects_the_targets_reservations_and_protections(hub, mara)
         await operate(hub, package_moves.move, "hexpm", "core", "acme")
     await mara.delete("/api/packages/core/releases/1.0.1")
     await operate(hub, package_moves.move, "hexpm", "core", "acme")
-    assert rows(hub, s.PublishingRules) == [s.PublishingRules(**key, approvals=2)]
+    assert rows(hub, s.PublishingRules) == [
+        s.PublishingRules(repository="acme", immutable_releases=True),
+        s.PublishingRules(**key, approvals=2),
+    ]
     assert rows(hub, s.Package)[0].trusted_only
 
 

@@ -214,7 +214,6 @@ NOT_CHANGES = {
     "project_alerts.add_to_digests": "the queue",
     "projects.delete_leftover": "old rows",
     "projects.delete_lock": "a part of a change",
-    "projects.delete_stale": "old rows",
     "projects.put_part": "a part of a change",
     "projects.touch_lock": "when a build last sent it",
     "scim.delete_group": "what the directory says; what it gives has records",

@@ -117,6 +117,6 @@ async def test_evicting_everything_needs_a_confirmation_and_is_a_degradation(wor
     assert (page.status, "This removes 3 packages" in page.text) == (422, True)
     assert await listed(node) == RELEASES
 
-    assert (await node("mirror", "evict", "oak")).code == 0
+    assert (await node("mirror", "evict", "oak", "--yes")).code == 0
     await run_tasks(node)
     assert (await status(node)).is_degraded

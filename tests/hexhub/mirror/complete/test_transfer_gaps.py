@@ -67,7 +67,8 @@ async def test_every_interface_shows_a_gap_and_its_remedy(world, node, offline, 
     assert "complete as of" in text
     assert ("except 1 file (0 gaps)" in text, "has gaps" in text) == (True, False)
 
-    assert "nothing will be fetched again" in (await offline("mirror", "evict", "elm")).out
+    assert "nothing will be fetched again" in (await offline("mirror", "evict", "elm")).err
+    assert (await offline("mirror", "evict", "elm", "--yes")).code == 0
     text = (await offline("doctor")).out
     assert "except 4 files (3 gaps)" in text
     assert "--since full.tar.index --resend elm" in text

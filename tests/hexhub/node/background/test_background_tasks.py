@@ -26,7 +26,8 @@ NOT_CONFIGURED_HERE = {
 
 @pytest.fixture
 async def node(tmp_path):
-    async with operated(tmp_path, hexhub_backup_dir=str(tmp_path / "backups")) as running:
+    backups = {"hexhub_backup_dir": str(tmp_path / "backups"), "hexhub_backup_passphrase": "p" * 12}
+    async with operated(tmp_path, **backups) as running:
         yield running
 
 

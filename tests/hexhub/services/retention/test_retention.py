@@ -50,6 +50,7 @@ async def test_only_old_releases_beyond_the_keep_count_expire(hub: TestHub, mara
 async def test_a_replaced_release_is_as_old_as_its_tarball(hub, mara):
     hub.clock.ahead = timedelta(days=100)
     assert await releases_to_expire(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
+    await hub.make_mutable("acme")
     changed = package("core", "1.0.0-dev.1", "changed")
     assert (await mara.publish(changed, repository="acme", replace=True)).status == 200
     assert await releases_to_expire(hub, keep=4) == {}

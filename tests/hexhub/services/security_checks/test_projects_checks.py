@@ -14,7 +14,7 @@ from hexhub.domain.projects.lock_findings import NO_ACCESS, CheckedRelease, Find
 from hexhub.domain.rules import release_rules
 from hexhub.formats.advisories import osv
 from hexhub.runtime.task_runner import BatchFailed
-from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
+from hexhub.schema import AuditRecord, Mail, ProjectFile, ProjectFindings, ProjectRelease
 from hexhub.services.mail import text
 from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub.formats.advisories.osv_records import advisory
@@ -184,6 +184,39 @@ async def test_stale_branches_are_deleted_except_the_main_branch(
     await checks.delete_stale()
     with hub.hub.store.view() as view:
         assert view.count(ProjectRelease, "acme") == view.count(ProjectFile, "acme") == 2
+
+
+async def test_the_lock_files_of_releases_never_expire(hub, mara, checks):
+    tags = ["refs/tags/stable", "refs/tags/api/v2", "v1.0.0", "shop-2.1", "1.0.0-rc.1", "v3"]
+    for ref in (*tags, "next", "refs/heads/v2.0.0", "renovate/acorn-1.2.0", "issue-12"):
+        await mara.put(PATH.format("shop") + f"?ref={ref}", data=mix_lock({"acorn": "1.2.0"}))
+    hub.clock.ahead += timedelta(days=91)
+    await checks.delete_stale()
+    with hub.hub.store.view() as view:
+        retained = {lock.ref for lock in projects.branches(view, "acme", "shop")}
+        records = [row for row in view.scan(AuditRecord) if row.action == "project.expire"]
+    assert retained == {"main", *(each.removeprefix("refs/tags/") for each in tags)}
+    expired = {"next", "v2.0.0", "renovate/acorn-1.2.0", "issue-12"}
+    assert {row.params["ref"] for row in records} == expired
+    project = "/api/orgs/acme/projects/shop"
+    assert (await mara.delete(f"{project}?ref=refs/tags/stable")).status == 204
+    assert (await mara.get(f"{project}/lock?ref=stable")).status == 404
+
+
+async def test_many_tags_cause_one_line_of_one_email(hub, mara, checks, monkeypatch):
+    for number in range(8):
+        await mara.put(PATH.format("shop") + f"?ref=v0.{number}", data=mix_lock({"acorn": "1.0.0"}))
+    await import_advisory(hub)
+    await checks.check_changed()
+    hub.clock.ahead += DAY
+    await checks.check_old()
+    (mail,) = queued_emails(hub)
+    (line,) = [value for name, value in mail.values.items() if name.startswith("line")]
+    assert line.startswith("acme/shop (main and others): acorn 1.0.0")
+
+    monkeypatch.setattr(projects, "REMOVE_MAX", 3)
+    assert (await mara.delete("/api/orgs/acme/projects/shop")).status == 204
+    assert (await mara.get("/api/orgs/acme/projects/shop")).status == 404
 
 
 async def test_an_accepted_advisory_is_reported_once_the_acceptance_expires(hub, mara, checks):

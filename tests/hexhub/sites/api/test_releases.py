@@ -56,7 +56,9 @@ async def test_a_publish_responds_in_erlang_format_on_request(
     response = await mara.post(path, data=package(name), headers=erlang)
     assert response.status == 201
     assert response.value["html_url"].endswith(f"/packages/{name}/1.0.0")
-    again = await mara.post(f"{path}?replace=false", data=package(name), headers=erlang)
+    again = await mara.post(
+        f"{path}?replace=false", data=package(name, text="other"), headers=erlang
+    )
     assert again.value == {
         "status": 422,
         "message": "Validation error(s)",
@@ -69,14 +71,14 @@ async def test_a_publish_responds_in_erlang_format_on_request(
 @pytest.mark.parametrize(
     ("query", "status"),
     [
-        ("", 200),
+        ("", 422),
         ("?replace=true", 200),
         ("?replace=false", 422),
         ("?replace=yes", 422),
         ("?replace=", 422),
     ],
 )
-async def test_replacing_needs_the_flag_to_be_true_or_absent(
+async def test_replacing_needs_the_flag_to_be_true(
     hub: TestHub, mara: Person, name: str, publish: Any, query: str, status: int
 ) -> None:
     await publish(mara, package(name), name)
@@ -91,16 +93,15 @@ async def test_replacing_needs_the_flag_to_be_true_or_absent(
         assert "Location" not in response.headers
 
 
-async def test_an_identical_upload_changes_nothing_and_warns(
+async def test_an_identical_upload_succeeds_and_changes_nothing(
     hub: TestHub, mara: Person, name: str
 ) -> None:
-    await mara.publish(package(name))
+    first = await mara.publish(package(name))
     before = hub.hub.store.applied
-    again = await mara.publish(package(name), replace=False)
-    assert (again.status, again.errors) == (422, {"inserted_at": NO_FLAG})
-    assert again.headers["X-Hex-Message"] == (
-        '"this exact release is already published";level=warn'
-    )
+    for replace in (None, False, True):
+        again = await mara.publish(package(name), replace=replace)
+        assert (again.status, again.value) == (200, first.value)
+        assert "X-Hex-Message" not in again.headers
     assert hub.hub.store.applied == before
 
 
@@ -210,8 +211,9 @@ async def test_the_replacement_window_is_checked_before_the_replace_flag(
     assert response.errors == {"inserted_at": TOO_LATE}
 
 
-async def test_private_releases_may_change_at_any_time(hub: TestHub, mara: Person) -> None:
+async def test_mutable_private_releases_may_change_at_any_time(hub: TestHub, mara: Person) -> None:
     await hub.organization("windows", mara)
+    await hub.make_mutable("windows")
     await mara.publish(package("oak"), repository="windows")
     began = hub.clock.ahead
     hub.clock.ahead += timedelta(days=1000)
