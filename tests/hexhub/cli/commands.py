@@ -112,20 +112,26 @@ def run(*arguments: str, stdin: str = "", environ: dict[str, str]) -> Output:
 async def operated(folder: Path, transport: str = "socket", **settings: Any) -> AsyncIterator[Node]:
     """A hub with its operator's socket, as `serve` opens it. `http` uses the admin API."""
     async with hubs.running(folder, **settings) as hub:
-        data_dir = Path(settings.get("data_dir", folder / "data"))
-        log = quiet_log(hub.faults)
-        server = HttpServer(Dispatcher(hub.hub, operator.router(), Metrics(), log, trusted=True))
-        runner = ServerRunner(server)
-        await runner.setup()
-        with control_socket.short_path(data_dir, fresh=True) as path:
-            await UnixSite(runner, path).start()
-        try:
+        async with serving(hub, Path(settings.get("data_dir", folder / "data"))) as node:
             if transport == "socket":
-                yield Node(hub, data_dir)
+                yield node
             else:
                 admin = await hub.user(REMOTE_ADMIN, admin=True, permissions=("admin",))
-                yield RemoteNode(hub, data_dir, admin.authorization)
-        finally:
-            await runner.cleanup()
-            control_socket.remove(data_dir)
+                yield RemoteNode(hub, node.data_dir, admin.authorization)
         assert not hub.faults, hub.faults[0]
+
+
+@contextlib.asynccontextmanager
+async def serving(hub: TestHub, data_dir: Path | None = None) -> AsyncIterator[Node]:
+    """Open the operator's socket of a running hub."""
+    data_dir, log = data_dir or hub.folder / "data", quiet_log(hub.faults)
+    server = HttpServer(Dispatcher(hub.hub, operator.router(), Metrics(), log, trusted=True))
+    runner = ServerRunner(server)
+    await runner.setup()
+    with control_socket.short_path(data_dir, fresh=True) as path:
+        await UnixSite(runner, path).start()
+    try:
+        yield Node(hub, data_dir)
+    finally:
+        await runner.cleanup()
+        control_socket.remove(data_dir)

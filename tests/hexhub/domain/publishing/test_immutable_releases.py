@@ -110,7 +110,7 @@ async def test_every_interface_changes_the_rule_with_an_audit_record(node, hub, 
     await node("org", "publishing", "acme", "--no-immutable-releases")
     assert not is_immutable(hub)
     page = await browser.get("/orgs/acme?show=publishing")
-    form = next(each for each in page.forms if "immutable_releases" in each.fields)
+    form = next(each for each in page.forms() if "immutable_releases" in each.fields)
     await browser.post(form.action, {**form.fields, "immutable_releases": "true"})
     assert is_immutable(hub)
     await mara.put("/api/orgs/acme/publishing", {"immutable_releases": False})
@@ -164,8 +164,27 @@ async def test_the_email_names_the_pins_that_its_recipient_can_see(hub, mara, ve
     assert sorted(listed) == [["- package acme/exact 1.0.0"], ["- project beta/shop (main)"]]
 
 
-WRITERS = {}
-"""Each function that may write or delete a release, and why it cannot skip the rule."""
+CHECKED = {
+    "approvals.publish": ("approvals.publish", "admission.check"),
+    "approvals._publish_approved": ("approvals.approve", "_check_admission"),
+    "imports.import_release": ("imports.check_release", "admission.check"),
+    "retention.restore": ("retention.restore", "admission.check"),
+    "releases.revert": ("releases.revert", "admission.require_mutable"),
+}
+"""The paths that the rule covers, each with the function and the call that apply it."""
+EXEMPT = {
+    "its callers are checked": "releases.put",
+    "the tarball is unchanged": """docs.put releases._set_retirement imports.repair_requirements
+        approvals_results.conclude""",
+    "retention": "retention.expire",
+    "a hub administrator's removal": "removals.remove_release removals.withdraw removals.delete_rows",
+    "a hub administrator's move": """package_moves._switch package_moves.advance
+        package_moves._copy_releases package_moves._update_copies""",
+    "a step of the deletions above": "table_lifecycles._delete_alone",
+    "writes another table": """advisories.add_statements approvals._stage approvals.approve
+        approvals_results.discard download_history.record package_moves._copy_reservations
+        project_alerts.add_to_digests scim._create_account secret_scans.save_results""",
+}
 
 
 def calls_by_function():
@@ -190,7 +209,8 @@ def is_writer(module, function, calls):
 
 def test_every_function_that_writes_or_deletes_a_release_is_accounted_for():
     functions = {f"{each[0]}.{each[1].name}": each for each in calls_by_function()}
-    assert {name for name, each in functions.items() if is_writer(*each)} == set(WRITERS)
+    writers = {name for name, each in functions.items() if is_writer(*each)}
+    assert writers == {*CHECKED, *" ".join(EXEMPT.values()).split()}
     for name, (checker, call) in CHECKED.items():
         assert call in {ast.unparse(each.func) for each in functions[checker][2]}, name
 

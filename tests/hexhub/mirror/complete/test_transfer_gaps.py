@@ -96,7 +96,7 @@ async def test_every_interface_shows_a_gap_and_its_remedy(world, node, offline, 
 async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
     await output(offline, "import", full := await export("full.tar", "--format", "4"))
     await offline("doctor")
-    await output(offline, "evict", "elm")
+    await output(offline, "evict", "--yes", "elm")
     assert "The imported mirror has gaps" in (await offline("status")).out
     await output(offline, "import", await export("second.tar", "--resend", "elm", since=full))
     assert "gap" not in (await offline("status")).out
@@ -104,7 +104,7 @@ async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
 
 async def test_the_remedy_does_not_address_the_offline_hub(offline, export):
     await output(offline, "import", full := await export("full.tar", "--format", "4"))
-    await output(offline, "evict", "elm")
+    await output(offline, "evict", "--yes", "elm")
     admin = await offline.hub.user("root", admin=True, permissions=("admin",))
     second, url = await export("second.tar", since=full), offline.hub.url
     for words in (["mirror", "import", second], ["doctor"]):
@@ -122,7 +122,7 @@ async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offli
     assert (state["unconfirmed"], state["gaps"]) == (1, 0)
     assert "--format 4" in (await offline("doctor")).out
     assert "The imported mirror" not in (await offline("status")).out
-    await output(offline, "evict", "--path", "tarballs/elm-1.0.0.tar")
+    await output(offline, "evict", "--yes", "--path", "tarballs/elm-1.0.0.tar")
     done = await offline("mirror", "import", await export("second.tar", since=full))
     assert (done.code, done.err.rstrip().endswith("--resend elm")) == (10, True)
 
@@ -130,13 +130,13 @@ async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offli
 async def test_a_denied_and_evicted_package_is_no_gap(offline, export):
     await output(offline, "import", await export("full.tar", "--format", "4"))
     await add_rules(offline, "deny elm")
-    assert (await offline("mirror", "evict", "elm")).code == 0
+    assert (await offline("mirror", "evict", "--yes", "elm")).code == 0
     assert "except 3 files (0 gaps)" in (await offline("doctor")).out
 
 
 async def test_evicted_lists_are_a_gap(offline, export):
     await output(offline, "import", full := await export("full.tar", "--format", "4"))
-    await output(offline, "evict", "--path", "versions")
+    await output(offline, "evict", "--yes", "--path", "versions")
     assert (await output(offline, "stats"))["transfer"]["command"].endswith("full.tar.index")
     await output(offline, "import", await export("second.tar", since=full))
 
@@ -166,11 +166,11 @@ async def test_the_cleanup_deletes_only_removed_releases(world, offline, export)
     assert (await offline("mirror", "import", await export("next.tar", since=full))).code == 0
     assert "mirror evict --removed" in (await offline("mirror", "stats")).out
     for words, evicted in ((["elm"], ["elm"]), (["--dry-run"], ["ash"]), ([], ["ash"]), ([], [])):
-        rows = await output(offline, "evict", "--removed", *words)
+        rows = await output(offline, "evict", "--yes", "--removed", *words)
         assert [row["path"] for row in rows] == [f"tarballs/{e}-1.1.0.tar" for e in evicted]
     assert (await output(offline, "stats"))["transfer"]["gaps"] == 0
-    assert (await offline("mirror", "evict", "--removed", "--path", "versions")).code == 2
-    assert (await offline("mirror", "evict", "--removed", "Elm")).code == 3
+    assert (await offline("mirror", "evict", "--yes", "--removed", "--path", "versions")).code == 2
+    assert (await offline("mirror", "evict", "--yes", "--removed", "Elm")).code == 3
 
 
 @pytest.mark.parametrize("state", ["complete", "paused", "not filled"])

@@ -110,7 +110,7 @@ async def test_a_refused_change_leaves_no_record(hub: TestHub, mara: Person) -> 
     await mara.publish(acorn())
     before = await actions(mara, "/api/users/me/audit-logs")
 
-    refused = await mara.publish(package("acorn", text="other"), replace=False)
+    refused = await mara.publish(tarball("acorn", "1.0.0", {"other": b"other"}), replace=False)
 
     assert refused.status == 422
     assert await actions(mara, "/api/users/me/audit-logs") == before
