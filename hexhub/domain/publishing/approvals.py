@@ -172,10 +172,17 @@ def _find_identical(
         return None
     # After a change of the rules, only a new upload can provide what the approval requires.
     adds_scan = is_scanned and (row.secrets is None or row.secrets.why_not)
-    before, after = row.release.provenance, release.provenance
-    is_same_kind = (before and before.kind) == (after and after.kind)
-    is_current = is_same_kind and not adds_scan and publishing_rules.approvals(view, *key)
+    is_same_submitter = _submitter(row.release) == _submitter(release)
+    is_current = is_same_submitter and not adds_scan and publishing_rules.approvals(view, *key)
     return Staged(row, replaced=True) if is_current else None
+
+
+def _submitter(release: Release) -> tuple[str | None, ...] | None:
+    """The identity that decides who may approve. A retried job has the same one."""
+    source = release.provenance
+    if source is None:
+        return None
+    return source.kind, source.by, source.issuer, source.started_by, source.started_by_id
 
 
 def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) -> StagedRelease:

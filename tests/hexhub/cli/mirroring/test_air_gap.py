@@ -359,7 +359,7 @@ async def test_offline_registry_omits_a_release_whose_dependency_is_not_cached(w
     await succeed(outside, "add", *(f"top@{version}" for version in every))
     export = await world.export(outside)
     await succeed(inside, "import", export)
-    await succeed(inside, "evict", "deep")
+    await succeed(inside, "evict", "--yes", "deep")
     # Without a lower alternative, a release remains for projects that override the dependency.
     expected = {"mid": ["1.0.0"], "top": every[:3]}
     assert {name: await offered(inside, name) for name in expected} == expected

@@ -22,6 +22,7 @@ PAGE = Path(__file__).resolve().parents[4] / "docs/reference/remote-administrati
 ARGUMENTS = {
     "advisory import": "advisory.json",
     "audit verify": "input.json",
+    "backup extract": "input.json recovered",
     "backup create": "hub.tar.gz --without-secrets",
     "import phoenix": "export.tar --user mara",
     "import static": ". --user mara --repository hexpm",

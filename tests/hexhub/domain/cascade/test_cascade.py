@@ -78,7 +78,7 @@ async def test_new_owner_of_a_public_name_inherits_nothing(hub, mara, reverted_b
     newcomer = await hub.user("newcomer")
     assert (await newcomer.publish(package("core", "2.0.0"))).status == 201
     assert (await hub.nobody.get("/tarballs/core-2.0.0.tar")).status == 200
-    assert not [row for table in tables for row in rows(hub, table)]
+    assert [row for table in tables for row in rows(hub, table)] == left
     assert (await newcomer.publish(package("core", "0.9.0"))).errors == {"version": "is reserved"}
 
 

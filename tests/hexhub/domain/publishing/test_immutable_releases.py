@@ -110,7 +110,8 @@ async def test_every_interface_changes_the_rule_with_an_audit_record(node, hub, 
     await node("org", "publishing", "acme", "--no-immutable-releases")
     assert not is_immutable(hub)
     page = await browser.get("/orgs/acme?show=publishing")
-    form = next(each for each in page.forms() if "immutable_releases" in each.fields)
+    assert 'name="immutable_releases"' in page.text
+    form = next(each for each in page.forms() if each.action.endswith("/publishing"))
     await browser.post(form.action, {**form.fields, "immutable_releases": "true"})
     assert is_immutable(hub)
     await mara.put("/api/orgs/acme/publishing", {"immutable_releases": False})

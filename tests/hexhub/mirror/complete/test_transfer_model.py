@@ -119,13 +119,13 @@ class Model:
         inside, rows = self.inside, list(mirror_of(self.inside).index.all())
         names = sorted(row.path[9:] for row in rows if row.path.startswith("packages/"))
         if chore == "evict package":
-            await output(inside, "evict", self.random.choice(names))
+            await output(inside, "evict", "--yes", self.random.choice(names))
         elif chore == "evict file":
             files = [row.path for row in rows if row.path.endswith((".tar", ".ez"))]
-            await output(inside, "evict", "--path", self.random.choice(files))
+            await output(inside, "evict", "--yes", "--path", self.random.choice(files))
         elif chore == "evict removed":
             before = await self.unavailable()
-            await output(inside, "evict", "--removed")
+            await output(inside, "evict", "--yes", "--removed")
             assert not [row for row in mirror_of(inside).index.all() if row.removed_at]
             assert await self.unavailable() == before
         elif chore == "reserve" and self.reserved:

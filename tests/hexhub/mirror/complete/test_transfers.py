@@ -285,7 +285,7 @@ async def test_a_mistyped_name_is_explained_offline(world, node, offline):
         entry = await offline.hub.nobody.get(f"{route}/packages/oka")
         assert entry.status == 503
         assert "had no package named oka on " in entry.headers["x-hex-message"]
-    await output(offline, "evict", "elm")
+    await output(offline, "evict", "--yes", "elm")
     listed = await offline.hub.nobody.get("/packages/elm")
     assert (listed.status, "x-hex-message" in listed.headers) == (503, False)
 

@@ -132,7 +132,7 @@ async def test_a_withdrawal_crosses_the_air_gap(world, ending):
     await world.transfer(world.node, inside)
     assert await gate(inside.hub.nobody, "pine", "1.0.0") == {"advisory"}
     if ending == "eviction":
-        assert (await inside("mirror", "evict", "--path", "packages/pine")).code == 0
+        assert (await inside("mirror", "evict", "--yes", "--path", "packages/pine")).code == 0
         assert (await inside("mirror", "import", str(world.folder / "export.tar"))).code == 0
     else:
         await world.advance(hours=24)

@@ -164,7 +164,7 @@ class Model:
 
     async def evict(self):
         name, node = self.random.choice(NAMES), self.random.choice([self.outside, self.inside])
-        await node("mirror", "evict", *self.random.choice([[name], ["--quota", "0"]]))
+        await node("mirror", "evict", "--yes", *self.random.choice([[name], ["--quota", "0"]]))
         return name
 
     async def accept_withdrawals(self):
