@@ -11,7 +11,7 @@ from datetime import datetime
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import EVERYTHING, slot_for
-from hexhub.domain.accounts import permissions, sso_confirmation, users
+from hexhub.domain.accounts import permissions, publisher_authority, sso_confirmation, users
 from hexhub.domain.auth import downloaders, job_keys, principals, tokens
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.credential_sources import identity_of
@@ -121,8 +121,10 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         downloader = downloaders.identify(view, actor, repository)
         owners = (actor, *(grant.owner for grant in actor.job))
         names = {each.user.username for each in owners if each.user}
-        names |= {grant.creator.partition(":")[2] for grant in actor.job}
-        deadlines = (sso_confirmation.deadline(view, name) for name in names)
+        grantors = publisher_authority.list_job_grantors(view, actor, repository)
+        deadlines = [sso_confirmation.deadline(view, name) for name in names | grantors]
+        markers = (sso_confirmation.find_marker(view, name) for name in grantors)
+        deadlines += (marker.lasting_at for marker in markers if marker)
         # A job that passed the check despite a block does not depend on that user.
         ends += (each.timestamp() for each in deadlines if each and call.now < each)
     if actor.user is not None:
@@ -131,8 +133,8 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         rows += (
             slot_for(grant.repository, grant.package),  # the publisher and the package's owners
             invalidation.row_slot(Key, grant.owner.key_lookup or ""),
-            invalidation.row_slot(Membership, repository, grant.creator.partition(":")[2]),
         )
+    rows += (invalidation.row_slot(Membership, repository, name) for name in grantors)
     return Grant(
         scope=f"{action} {repository}",
         stamp=hub.topics.counters.stamp((EVERYTHING, *rows)),

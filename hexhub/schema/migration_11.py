@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster import Transaction
-from hexhub.schema import public_packages
+from hexhub.schema import public_packages, publisher_migration
 from hexhub.schema.base import schema
 
 
@@ -11,3 +11,4 @@ from hexhub.schema.base import schema
 def store_explicit_choices(tx: Transaction) -> None:
     """Store the facts that earlier releases derived from other rows."""
     public_packages.convert_zero_quota(tx)
+    publisher_migration.store_authority(tx)

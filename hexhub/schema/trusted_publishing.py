@@ -9,6 +9,9 @@ import msgspec
 from cluster import Record
 from hexhub.schema.base import schema
 
+NO_GRANTOR = "none"
+"""In `Publisher.grantors`, for a grant that was revoked or never valid."""
+
 
 @schema.table("issuers", key=("name",))
 class Issuer(Record, kw_only=True):
@@ -33,7 +36,7 @@ class Publisher(Record, kw_only=True):
 
     `pinned` holds the source repository's IDs, recorded at first use. `acts_for` owns the keys
     issued to jobs, and is empty until a public package exists. `fetches` lists the organizations
-    that jobs may fetch from.
+    that jobs may fetch from. domain/accounts/publisher_authority.py evaluates these fields.
     """
 
     repository: str
@@ -47,6 +50,13 @@ class Publisher(Record, kw_only=True):
     fetches: tuple[str, ...] = ()
     pinned: dict[str, str] = msgspec.field(default_factory=dict)
     acts_for: str
+    ignores_sso_block: bool = False
+    """The hub selected the user in `acts_for`, who neither added the publisher nor was named."""
+    grantors: dict[str, str] = msgspec.field(default_factory=dict)
+    """For each of `fetches`: `operator`, `org:NAME`, `user:NAME`, `admin:NAME` or `NO_GRANTOR`.
+
+    `admin:` is a user who acted as a hub administrator, and therefore needs no membership.
+    """
     created_by: str = ""
     privileged: bool = False
     """Added with operator authority, as when a hub administrator applies the configuration."""
@@ -63,6 +73,14 @@ class Publisher(Record, kw_only=True):
         """The creator as `user:NAME`, or `org` if only the audit log names that user."""
         kind = self.created_by.partition(":")[0]
         return {"user": self.created_by, "org": "org"}.get(kind)
+
+
+def to_grantor(creator: str, repository: str, *, privileged: bool) -> str:
+    """Return the entry of `Publisher.grantors` for access that `creator` grants."""
+    kind, _, name = creator.partition(":")
+    if kind == "user":
+        return f"admin:{name}" if privileged else creator
+    return creator if creator in ("operator", f"org:{repository}") else NO_GRANTOR
 
 
 @schema.table("ci_logins", key=("issuer", "login"))

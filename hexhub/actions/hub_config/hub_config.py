@@ -24,6 +24,7 @@ from hexhub.domain.hub_config import (
     config_items,
     earlier_applies,
     hub_config,
+    publisher_items,
     unmanaged_items,
 )
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
@@ -78,6 +79,10 @@ async def apply(
     if plan or prune or changes:  # a cron job with a partial file must stay quiet
         unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
         entries.append(Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged))
+    if wanted[publisher_items.PUBLISHER]:
+        entries += await table_scans.read_in_thread(
+            hub.store, publisher_items.list_notices, wanted[publisher_items.PUBLISHER], now
+        )
     await _report(hub, entries)
     await apply_warnings.add_warnings(hub, changes, wanted["member"], now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))

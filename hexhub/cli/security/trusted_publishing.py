@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from hexhub.cli.framework.follow_ups import with_hub
@@ -121,6 +123,19 @@ def _path(package: str) -> str:
     return f"/publishers/{quote_segment(repository or 'hexpm')}/{quote_segment(name)}"
 
 
+def _owner_name(row: dict[str, Any]) -> str:
+    """A 0.11.0 node returns no owner, and neither does a package without releases."""
+    return str(row.get("owner") or "").partition(":")[2]
+
+
+owner_option = click.option(
+    "--owner",
+    metavar="NAME",
+    help="The full owner that jobs act for. [default: the package's organization; else you, "
+    "if you are a full owner; else the first active one]",
+)
+
+
 @publisher.command("add")
 @example("acme/core --claim repository=acme/core --workflow publish.yml")
 @click.argument("package")
@@ -142,6 +157,7 @@ def _path(package: str) -> str:
     metavar="ORGANIZATION",
     help="A repository that the job may fetch from. [default: the package's own]",
 )
+@owner_option
 @as_json
 @click.pass_obj
 def add_publisher(
@@ -152,6 +168,7 @@ def add_publisher(
     workflow: str | None,
     environment: str | None,
     fetches: tuple[str, ...],
+    owner: str | None,
     as_json: bool,
 ) -> None:
     """Allow a CI job to publish a package.
@@ -174,8 +191,9 @@ def add_publisher(
         "environment": environment,
         "repositories": list(fetches),
     }
-    value = options.request("POST", _path(package), body=body)
-    show(value, as_json, f"{issuer} jobs of {pairs[0][2]} can now publish {package}")
+    value = options.request("POST", _path(package), body=body | ({"owner": owner} if owner else {}))
+    acting = f", acting for {name}" if (name := _owner_name(value)) else ""
+    show(value, as_json, f"{issuer} jobs of {pairs[0][2]} can now publish {package}{acting}")
 
 
 @publisher.command("list")
@@ -192,10 +210,62 @@ def list_publishers(options: Options, package: str, as_json: bool) -> None:
             " ".join(f"{name}={text}" for name, text in row["claims"].items()),
             row["workflow"] or "",
             row["environment"] or "",
+            _owner_name(row),
+            " ".join(f"{name}={each}" for name, each in row.get("grantors", {}).items()),
         )
         for row in value
     ]
-    show(value, as_json, format_table(rows, ("ID", "ISSUER", "CLAIMS", "WORKFLOW", "ENVIRONMENT")))
+    head = ("ID", "ISSUER", "CLAIMS", "WORKFLOW", "ENVIRONMENT", "OWNER", "GRANTORS")
+    show(value, as_json, format_table(rows, head))
+
+
+@publisher.command("reassign")
+@example("hexpm/acorn PUBLISHER_ID --owner mara --fetch acme")
+@click.argument("package")
+@click.argument("id")
+@owner_option
+@click.option(
+    "--fetch",
+    "fetches",
+    multiple=True,
+    metavar="ORGANIZATION",
+    help="Grant the publisher's access to this repository in your name. Repeatable.",
+)
+@as_json
+@click.pass_obj
+def reassign_publisher(
+    options: Options,
+    package: str,
+    id: str,
+    owner: str | None,
+    fetches: tuple[str, ...],
+    as_json: bool,
+) -> None:
+    """Change a publisher's owner or grantors, which restarts it.
+
+    The publisher keeps its pinned repository IDs. Without --owner, a working publisher keeps its
+    owner. First check who controls the source repository.
+    """
+    body = {"owner": owner, "repositories": list(fetches)}
+    value = options.request("POST", f"{_path(package)}/{quote_segment(id)}/reassign", body=body)
+    name = _owner_name(value) or "the first owner"
+    show(value, as_json, f"Trusted publisher {id} of {package} acts for {name}")
+
+
+@publisher.command("revoke")
+@example("hexpm/acorn PUBLISHER_ID --fetch acme")
+@click.argument("package")
+@click.argument("id")
+@click.option(
+    "--fetch", required=True, metavar="ORGANIZATION", help="The repository that jobs fetch from."
+)
+@as_json
+@click.pass_obj
+def revoke_grant(options: Options, package: str, id: str, fetch: str, as_json: bool) -> None:
+    """Revoke a publisher's access to a repository immediately."""
+    path = f"{_path(package)}/{quote_segment(id)}/grants/{quote_segment(fetch)}"
+    value = options.request("DELETE", path)
+    show(value, as_json, f"Trusted publisher {id} of {package} can no longer fetch from {fetch}")
 
 
 @publisher.command("remove")

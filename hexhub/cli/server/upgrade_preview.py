@@ -22,6 +22,7 @@ from hexhub.cli.framework.node import Failed, Options, format_table, show
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
 from hexhub.config.loading import CLOSED_UPSTREAM
+from hexhub.domain.accounts import publisher_authority, stopped_publishers
 from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration.rule_names import cite
@@ -62,6 +63,7 @@ def show_preview(options: Options, as_json: bool) -> None:
             return
         with view_unchanged(directory, schema) as view:
             releases = asyncio.run(_evaluate_rules(config, view))
+            stopped = _list_stopped_publishers(view)
             first = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
     except (ClusterError, OSError) as error:
         raise Failed(f"a node would not start: {error}") from None
@@ -77,6 +79,7 @@ def show_preview(options: Options, as_json: bool) -> None:
         "\n".join(_describe_migration(found)) or "no migration is needed",
         *([f"{CLOSED_MIRROR.message}: {CLOSED_MIRROR.fix}"] if is_closed else []),
         *_describe_releases(releases),
+        *(["\nthese trusted publishers will stop or remain stopped:", *stopped] if stopped else []),
         *([MEMBER_NOTE] if len(found.members) > 1 else []),
         *(line for each in notes.items() for line in _describe_notes(*each)),
     ]
@@ -84,10 +87,17 @@ def show_preview(options: Options, as_json: bool) -> None:
         "changes": found.changes,
         "blocked_releases": releases.blocked,
         "unchecked_releases": releases.unchecked,
+        "stopped_publishers": stopped,
         "actions": list(actions_after(installed)),
         "upgrade_notes": notes,
     }
     show(asdict(found) | msgspec.to_builtins(effects), as_json, "\n".join(lines))
+
+
+def _list_stopped_publishers(view: View) -> list[str]:
+    now = SYSTEM_CLOCK.now()
+    notices = (stopped_publishers.describe(view, r, now) for r in publisher_authority.scan(view))
+    return [notice.message for notice in notices if notice]
 
 
 async def _evaluate_rules(config: Config, view: View) -> Preview:

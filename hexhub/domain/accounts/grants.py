@@ -7,9 +7,8 @@ from datetime import datetime
 
 from cluster import View
 from hexhub.domain.accounts import effective_credentials
-from hexhub.domain.core import events
 from hexhub.formats.text.shell import format_command, quote_argument
-from hexhub.schema import AuditRecord, Hook, Invitation, Key, Publisher
+from hexhub.schema import Hook, Invitation, Key, Publisher, publisher_migration
 
 HUB = ""
 """In place of an organization name, for a grant that belongs to none."""
@@ -50,6 +49,19 @@ def from_publisher(view: View, row: Publisher) -> Grant:
         creator(view, row.created_by, row.created_at),
         row.created_at,
         f"hexhub publisher remove {quote_argument(package)} {row.id}",
+    )
+
+
+def from_fetch_access(row: Publisher, repository: str) -> Grant:
+    """Describe a publisher's access to a repository, with the command that revokes it."""
+    package = f"{row.repository}/{row.package}"
+    return Grant(
+        "fetch access",
+        repository,
+        f"{row.about or row.issuer} for {package}",
+        row.grantors[repository].replace("admin:", "user:", 1),
+        row.created_at,
+        f"hexhub publisher revoke {quote_argument(package)} {row.id} --fetch {repository}",
     )
 
 
@@ -96,7 +108,7 @@ def creator(view: View, recorded: str, created_at: datetime) -> str:
 def keys_behind_grants(view: View) -> set[str]:
     """The lookups of the keys that `key_used` finds for existing grants, which must be retained.
 
-    Such a key names the grant's creator and limits what a trusted publisher may fetch.
+    Such a key names the grant's creator.
     """
     created = [
         *((row.created_by, row.created_at) for row in view.scan(Publisher)),
@@ -108,10 +120,5 @@ def keys_behind_grants(view: View) -> set[str]:
 
 def key_used(view: View, owner: str, moment: datetime) -> Key | None:
     """The API key with which `owner` made a change at this moment, according to the audit log."""
-    record = next(view.scan(AuditRecord, events.format_timestamp(moment), owner), None)
-    if record is None or record.key is None:
-        return None
-    # The name of a revoked key can be reused.
-    named = (key for key in view.find(Key, "owner", owner, record.key) if key.created_at <= moment)
-    newest = max(named, key=lambda key: key.created_at, default=None)
-    return effective_credentials.key(view, newest) if newest else None
+    stored = publisher_migration.find_key_used(view, owner, moment)
+    return effective_credentials.key(view, stored) if stored else None

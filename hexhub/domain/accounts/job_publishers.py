@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
-import msgspec
-
-from cluster import Transaction, View
-from hexhub.domain.core.governance import governing_organization
-from hexhub.schema import PUBLIC, Key, Owner, Permission, Publisher
+from cluster import View
+from hexhub.schema import Key, Permission, Publisher
 from hexhub.schema.access_types import Domain
 
 PROJECT = "project:"
@@ -46,19 +41,3 @@ def remaining_permissions(view: View, key: Key) -> tuple[Permission, ...]:
     named = {main_permission(row) for row in rows}
     named |= {Permission(domain="repository", resource=name) for r in rows for name in r.fetches}
     return tuple(each for each in key.permissions if each in named)
-
-
-def bind_to_creators(tx: Transaction, rows: Iterable[Publisher]) -> None:
-    """Store that a full owner's publishers act for that user, before the user loses access.
-
-    An administrator's publisher can name another owner until its first job. It would otherwise
-    keep working through that owner after the administrator's removal.
-    """
-    for row in list(rows):
-        kind, _, name = row.created_by.partition(":")
-        is_bound = row.acts_for == row.created_by or row.acts_for.startswith("org:")
-        if is_bound or kind != "user" or row.repository != PUBLIC:
-            continue
-        owner = tx.get(Owner, PUBLIC, row.package, name)
-        if owner and owner.level == "full" and not governing_organization(tx, PUBLIC, row.package):
-            tx.put(msgspec.structs.replace(row, acts_for=row.created_by))

@@ -15,8 +15,9 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import (
     approvals_eligibility,
     grant_kinds,
-    job_publishers,
     orphaned_packages,
+    publisher_authority,
+    stopped_publishers,
 )
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
 from hexhub.domain.accounts.grants import HUB, Grant
@@ -96,7 +97,8 @@ def offboard(
     memberships must still exist.
     """
     tx.mark_revocation()
-    job_publishers.bind_to_creators(tx, tx.find(Publisher, "grant", f"user:{username}"))
+    publisher_authority.settle(tx, tx.find(Publisher, "grant", f"user:{username}"))
+    stopped_publishers.report_user(tx, username, organization, now)
     created: dict[str, list[Entry]] = {}
     for entry in grant_kinds.created_by(tx, username, now, organization):
         created.setdefault(entry.grant.organization, []).append(entry)

@@ -156,17 +156,6 @@ def may_delegate_fetch(actor: Actor, repository: str | None) -> bool:
     return allows(actor, "repository" if repository else "repositories", repository)
 
 
-def could_delegate_fetch(key: Key, repository: str) -> bool:
-    """Whether a key could fetch from a repository or, in release 0.1, create a key that does."""
-    sufficient: _Permissions = (
-        ("repository", repository),
-        ("api", "write"),
-        ("organization", repository),
-        ("hub", None),
-    )
-    return any(_carries(key, *each) for each in sufficient)
-
-
 def is_url_key(key: Key) -> bool:
     """Whether this is a feed or badge key. It is exposed in URLs, so it is valid nowhere else."""
     return any(given.domain in ("feed", "badge") for given in key.permissions)

@@ -18,13 +18,10 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import (
     bulk_revocation,
     effective_credentials,
-    grants,
     job_publishers,
-    permissions,
-    sso_confirmation,
+    publisher_authority,
 )
-from hexhub.domain.core.actors import Actor
-from hexhub.schema import PUBLIC, Key, Membership, Organization, Owner, Permission, Publisher, User
+from hexhub.schema import Key, Permission, Publisher
 
 MERGE_QUEUE = ("event_name", "merge_group")
 """A maintainer queues the change, but it is not merged yet: it may pass a gate, but not publish."""
@@ -62,7 +59,7 @@ def permissions_of(
     view: View, row: Publisher, event: tuple[str, str] | None, now: datetime
 ) -> tuple[Permission, ...]:
     """The permissions that a publisher currently gives a job with this restricted event, if any."""
-    names = (name for name in row.fetches if fetch_problem(view, row, name, now) is None)
+    names = (n for n in row.fetches if not publisher_authority.fetch_problem(view, row, n, now))
     fetches = (Permission(domain="repository", resource=name) for name in names)
     if event_problem(row, event):
         return tuple(fetches)
@@ -89,53 +86,6 @@ def event_problem(row: Publisher, event: tuple[str, str] | None) -> str | None:
     return (
         f"this job can only fetch, because an outsider or a bot may have caused its {value} event; "
         f"to allow more, add a publisher with the claim {name}={value}"
-    )
-
-
-def fetch_problem(view: View, row: Publisher, repository: str, now: datetime | None) -> str | None:
-    """Why a publisher's jobs may not fetch from a repository that it names; None if they may."""
-    # Earlier releases accepted a publisher without checking the key that added it.
-    key = grants.key_used(view, row.created_by, row.created_at)
-    if key and not row.privileged and not permissions.could_delegate_fetch(key, repository):
-        return f"the key that added it has no access to {repository}"
-    if row.acts_for == f"org:{repository}" or row.created_by in ("operator", f"org:{repository}"):
-        return None
-    # This organization neither sees nor owns the publisher, so the access ends with its creator's.
-    name = row.created_by.partition(":")[2]
-    user = view.get(User, name)
-    privileged = row.privileged or (key and permissions.allows(Actor(key=key), "hub"))
-    is_member = view.get(Membership, repository, name) is not None
-    if user and (is_member or (privileged and user.admin)):
-        if sso_confirmation.has_access(view, user, now):
-            return None
-        if not user.disabled:
-            return f"its creator {name} {_describe_block(view, name, now)}"
-    return f"its creator no longer has access to {repository}"
-
-
-def owner_problem(view: View, row: Publisher, now: datetime) -> str | None:
-    """Why the account that a publisher acts for cannot publish the package; None if it can."""
-    if row.repository != PUBLIC:
-        return None
-    name = row.acts_for.partition(":")[2]
-    if not name:
-        return "the package does not exist yet: publish its first release manually"
-    owner = view.get(Owner, row.repository, row.package, name)
-    if owner is None or (owner.level != "full" and view.get(Organization, name) is None):
-        return f"{name}, who added this publisher, is no longer a full owner: add it again"
-    user = view.get(User, name)
-    # An operator's publisher acts for an arbitrary owner, whose SSO block does not concern it.
-    is_own = row.created_by == row.acts_for
-    if user is None or sso_confirmation.has_access(view, user, now if is_own else None):
-        return None
-    if user.disabled:
-        return f"{name}, who added this publisher, is suspended: another owner must add it again"
-    return f"{name}, who added this publisher, {_describe_block(view, name, now)}"
-
-
-def _describe_block(view: View, username: str, now: datetime | None) -> str:
-    return (
-        f"has been {sso_confirmation.describe_block(view, username, now)} and must sign in with SSO"
     )
 
 

@@ -13,7 +13,13 @@ from dataclasses import replace
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import effective_credentials, grants, job_publishers, sso_confirmation
+from hexhub.domain.accounts import (
+    effective_credentials,
+    grants,
+    job_publishers,
+    publisher_authority,
+    sso_confirmation,
+)
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core.actors import Actor, JobGrant
 from hexhub.schema import Key, Organization, Session, Token, User
@@ -71,6 +77,7 @@ def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | Non
 
 def _job_grants(view: View, owner: Actor, key: Key, now: datetime) -> list[JobGrant]:
     issued, event = set(key.permissions), key.restricted_event
+    rows = (publisher_authority.load(view, row) for row in job_publishers.publishers_of(view, key))
     return [
         JobGrant(
             row.repository,
@@ -83,6 +90,6 @@ def _job_grants(view: View, owner: Actor, key: Key, now: datetime) -> list[JobGr
             owner,
             job_keys.event_problem(row, event),
         )
-        for row in job_publishers.publishers_of(view, key)
-        if job_keys.owner_problem(view, row, now) is None
+        for row in rows
+        if publisher_authority.owner_problem(view, row, now) is None
     ]

@@ -63,6 +63,13 @@ def _token(old: Token, new: Token) -> bool:
     return new.revoked_at != old.revoked_at or not set(old.scopes) <= set(new.scopes)
 
 
+def _publisher(old: Publisher, new: Publisher) -> bool:
+    keeps_grants = (
+        set(old.fetches) <= set(new.fetches) and old.grantors.items() <= new.grantors.items()
+    )
+    return not keeps_grants or old.acts_for not in ("", new.acts_for)
+
+
 RULES: Mapping[type[Record], Callable[[Any, Any], bool]] = {
     User: _user,
     Key: _key,
@@ -71,7 +78,7 @@ RULES: Mapping[type[Record], Callable[[Any, Any], bool]] = {
     Organization: lambda old, new: False,
     Membership: lambda old, new: ROLES.index(new.role) < ROLES.index(old.role),
     Owner: lambda old, new: LEVELS.index(new.level) < LEVELS.index(old.level),
-    Publisher: lambda old, new: not set(old.fetches) <= set(new.fetches),
+    Publisher: _publisher,
     Identity: lambda old, new: old.lapsed_at is None and new.lapsed_at is not None,
     AcceptedAdvisory: lambda old, new: new.expires_on < old.expires_on,
 }

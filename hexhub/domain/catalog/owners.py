@@ -8,10 +8,11 @@ from datetime import datetime
 from cluster import Transaction, View
 from hexhub.domain.accounts import (
     approvals_eligibility,
-    job_publishers,
     organizations,
     orphaned_packages,
     permissions,
+    publisher_authority,
+    stopped_publishers,
     users,
 )
 from hexhub.domain.accounts.viewers import Viewer
@@ -88,11 +89,15 @@ def put(
     # also for a transfer to a maintainer: a package without a full owner cannot be managed
     if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in retained):
         raise Invalid({"username": "cannot demote the last full owner of a package"})
-    job_publishers.bind_to_creators(tx, tx.scan(Publisher, repository, name))
+    publisher_authority.settle(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, others, now) if transfer else None
     if transfer:
+        if isinstance(account, Organization) and repository == PUBLIC:
+            publisher_authority.transfer(tx, name, username, now)
         for owner in others:
             tx.delete(owner)
+    if (transfer and others) or (current and current.level == FULL != wanted):
+        stopped_publishers.report_package(tx, repository, name, now)
     owner = Owner(repository=repository, package=name, username=username, level=wanted)
     tx.mark_revocation()
     tx.put(owner)
@@ -181,9 +186,10 @@ def remove(
     others = [other for other in all_of(tx, package) if other.username != username]
     if problem := removal_problem(owner, others):
         raise Invalid({"username": problem})
-    job_publishers.bind_to_creators(tx, tx.scan(Publisher, repository, name))
+    publisher_authority.settle(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, [owner], now)
     tx.delete(owner)
+    stopped_publishers.report_package(tx, repository, name, now)
     if _depends_on_ownership(tx, owner):
         approvals_eligibility.warn_of_lockout(tx, repository, name)
     _audit(tx, origin, "owner.remove", package, owner, former, now)

@@ -48,6 +48,7 @@ class NoticeKind(Enum):
     SIMILAR_KEY = auto()
     SSO_LOCKOUT = auto()
     SSO_READMISSION = auto()
+    STOPPED_PUBLISHER = auto()
     TOO_FEW_APPROVERS = auto()
     UNMANAGED_ITEM = auto()
     WITHHELD_PACKAGE = auto()

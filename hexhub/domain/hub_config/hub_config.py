@@ -21,7 +21,13 @@ from hexhub.domain.core import change_notices, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.domain.core.managed_items import get_managed
-from hexhub.domain.hub_config import config_items, steps, upstream_items, webhooks_items
+from hexhub.domain.hub_config import (
+    config_items,
+    publisher_items,
+    steps,
+    upstream_items,
+    webhooks_items,
+)
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, KINDS, REMOVED_ISSUER, Name, Parts
 from hexhub.domain.hub_config.member_entries import Members
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
@@ -231,7 +237,8 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
         yield "policy", (name, policy), config_items.policy_value(value)
     for package, jobs in (of.publishers or {}).items():
         for job in jobs:
-            value = config_values.publisher_value(job, name)
+            with steps.naming_errors("publisher", (name, package)):
+                value = config_values.publisher_value(job, name)
             yield "publisher", (name, package, config_values.identity(value)), value
     for package, wins in (of.allowed_names or {}).items():
         yield ALLOWED_NAME, (name, package), wins
@@ -368,18 +375,10 @@ def _puts(
                 bind=bind,
                 unbind=unbind,
                 has_admin=kind.word == "organization" and name[0] in with_admin,
-                replaces=_edited_publisher(view, name, items) if is_edit else None,
+                replaces=publisher_items.find_edited(view, name, items) if is_edit else None,
                 hook=row if isinstance(row, Hook) else None,
                 upstream=row if isinstance(row, NamedUpstream) else None,
             )
-
-
-def _edited_publisher(view: View, name: Name, wanted: Parts) -> Name | None:
-    """Return the managed publisher that `name` is an edit of, if any."""
-    for old in config_items.edited_publishers(view, name, wanted[name]):
-        if old not in wanted and get_managed(view, "publisher", old):
-            return old
-    return None
 
 
 def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:

@@ -14,8 +14,9 @@ from cluster import KeyInvalid, Transaction, View
 from hexhub.domain.accounts import managed_members
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.managed_items import managed_row
-from hexhub.domain.hub_config import config_items, member_entries
+from hexhub.domain.hub_config import config_items, member_entries, publisher_items
 from hexhub.domain.hub_config.config_items import KINDS, Kind, Name, Parts
+from hexhub.domain.hub_config.publisher_items import PUBLISHER
 from hexhub.domain.operations import upstreams
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Errors, Invalid, NotFound
@@ -95,6 +96,10 @@ class Put(_Step, frozen=True, kw_only=True):
         managed = managed_row(self.kind, name, now)
         existing = current.including(kind, name)
         same = has_value(tx, kind, existing, name, self.value)
+        if self.kind == PUBLISHER and not same and self.replaces is None:
+            with naming_errors(self.kind, name):
+                if publisher_items.skip_reason(tx, name, self.value, now):
+                    return None
         if not same or tx.get(AppliedPart, managed.id) is None:
             tx.put(managed)  # on every change, for `batches.revision`
         if self.kind == managed_members.KIND:
@@ -111,6 +116,8 @@ class Put(_Step, frozen=True, kw_only=True):
                 webhooks.save(tx, origin, self.hook, now)
             elif self.upstream is not None:
                 upstreams.save(tx, origin, self.upstream, now)
+            elif self.kind == PUBLISHER:
+                publisher_items.put(tx, origin, name, self.value, now, self.replaces)
             else:
                 kind.put(tx, origin, name, self.value, now)
             if self.replaces is not None:
@@ -157,6 +164,8 @@ def _current_name(view: View, kind: Kind, name: Name) -> Name:
 
 def has_value(view: View, kind: Kind, existing: Parts, name: Name, value: Any) -> bool:
     """Whether an item needs no change."""
+    if kind.word == PUBLISHER:  # its name has every field that an apply changes
+        return name in existing
     same = (existing[name] == value) if name in existing else (value in kind.defaults)
     return same and not kind.is_broken(view, name)
 
@@ -175,4 +184,4 @@ def naming_errors(kind: str, name: Name) -> Iterator[None]:
 
 def title(kind: str, name: Name) -> str:
     """Return an item's display name, such as `member acme mara`, without a publisher's claims."""
-    return " ".join(filter(None, (kind, *(name[:2] if kind == "publisher" else name))))
+    return " ".join(filter(None, (kind, *(name[:2] if kind == PUBLISHER else name))))

@@ -11,7 +11,6 @@ from typing import TypeAlias
 
 from cluster import Record, View
 from hexhub import schema as s
-from hexhub.domain.hub_config import config_items
 from hexhub.domain.operations import mirror_settings
 
 Stored: TypeAlias = type[Record] | str
@@ -28,15 +27,6 @@ class Exclusion:
     label: str
     stored: tuple[Stored, ...] = ()
     is_used: Callable[[View], bool] | None = None
-
-
-def _has_restricted_publisher(view: View) -> bool:
-    """Whether an apply would grant a publisher fetch access that it does not have here."""
-    return any(
-        config_items.lost_fetch_access(view, row)
-        or (row.repository != s.PUBLIC and not row.fetches)
-        for row in view.scan(s.Publisher)
-    )
 
 
 REPORTED = (
@@ -63,7 +53,6 @@ REPORTED = (
         "pinned repository IDs",
         is_used=lambda view: any(row.pinned for row in view.scan(s.Publisher)),
     ),
-    Exclusion("fetch restrictions of publishers", is_used=_has_restricted_publisher),
     Exclusion(
         "generated webhook secrets",
         is_used=lambda view: any(not row.secret_from for row in view.scan(s.Hook)),

@@ -17,16 +17,16 @@ from hexhub.domain.accounts import (
     invitations,
     organizations,
     orphaned_packages,
+    publisher_authority,
     sso_confirmation,
     users,
 )
 from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
 from hexhub.domain.accounts.offboarding import Ownership
-from hexhub.domain.auth import job_keys, key_permissions, keys
+from hexhub.domain.auth import key_permissions, keys
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import governance
-from hexhub.domain.trusted_publishing import publishers
 from hexhub.schema import (
     PUBLIC,
     FormerUser,
@@ -86,8 +86,18 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
             for row in view.scan(StagedRelease)
             if name in row.approvals
         ],
-        "grants": [asdict(each.grant) for each in _active(view, created, now)],
+        "grants": [
+            *(asdict(each.grant) for each in _active(view, created, now)),
+            *map(asdict, _fetch_grants(view, name)),
+        ],
     }
+
+
+def _fetch_grants(view: View, username: str) -> Iterator[Grant]:
+    for row in publisher_authority.scan(view):
+        for repository, grantor in row.grantors.items():
+            if grantor in (f"user:{username}", f"admin:{username}"):
+                yield grants.from_fetch_access(row, repository)
 
 
 def _membership(view: View, row: Membership) -> dict[str, object]:
@@ -176,7 +186,7 @@ def concerns(view: View, now: datetime) -> list[Concern]:
     for entry in _active(view, grant_kinds.entries(view, now), now):
         grant, row = entry.grant, entry.row
         if isinstance(row, Publisher):
-            row = publishers.with_current_owner(view, row, now)
+            row = publisher_authority.load(view, row)
             grant = grants.from_publisher(view, row)
             reason = _publisher_problem(view, row, grant, now)
         elif isinstance(row, Key) and grant.organization:
@@ -190,24 +200,18 @@ def concerns(view: View, now: datetime) -> list[Concern]:
 
 
 def list_stopped_publishers(view: View, now: datetime) -> list[Concern]:
-    """Return the trusted publishers that lack access, and whose creator or owner SSO blocks."""
+    """Return the trusted publishers that lack access, and whose owner or a grantor SSO blocks."""
     found = []
-    for stored in view.scan(Publisher):
-        row = publishers.with_current_owner(view, stored, now)
-        names = (each.partition(":")[2] for each in (row.created_by, row.acts_for))
-        is_blocked = any(sso_confirmation.blocked_since(view, name, now) for name in names if name)
+    for row in publisher_authority.scan(view):
+        names = publisher_authority.list_users(row)
+        is_blocked = any(sso_confirmation.blocked_since(view, name, now) for name in names)
         if is_blocked and (problem := _access_problem(view, row, now)):
             found.append(Concern(grants.from_publisher(view, row), problem))
     return found
 
 
 def _access_problem(view: View, row: Publisher, now: datetime) -> str | None:
-    if row.acts_for and (problem := job_keys.owner_problem(view, row, now)):
-        return f"cannot publish: {problem}"
-    for repository in row.fetches:
-        if problem := job_keys.fetch_problem(view, row, repository, now):
-            return f"cannot fetch from {repository}: {problem}"
-    return None
+    return next(publisher_authority.find_problems(view, row, now), None)
 
 
 def _publisher_problem(view: View, row: Publisher, grant: Grant, now: datetime) -> str | None:

@@ -15,6 +15,7 @@ from hexhub.domain.accounts import (
     offboarding,
     organizations,
     orphaned_packages,
+    stopped_publishers,
     users,
 )
 from hexhub.domain.accounts.effective_credentials import ACCOUNT
@@ -138,6 +139,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     bulk_revocation.revoke(tx, f"user:{user.username}", ACCOUNT, now)
     tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
     offboarding.offboard(tx, origin, user.username, now)
+    stopped_publishers.report_deleted_owner(tx, users.list_ownerships(tx, user.username), now)
     for member in users.organizations(tx, user.username):
         organization = organizations.find(tx, member.organization)
         organizations.audit_membership(

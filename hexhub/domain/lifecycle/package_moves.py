@@ -9,8 +9,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants, organizations, sso_confirmation
-from hexhub.domain.auth import job_keys
+from hexhub.domain.accounts import grants, organizations, publisher_authority, sso_confirmation
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import advisories, owners, packages, publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params
@@ -18,7 +17,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.lifecycle import moved_settings
 from hexhub.domain.operations import batches, locks
-from hexhub.domain.trusted_publishing import publishers
+from hexhub.domain.trusted_publishing import publishers, removed_publishers
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
@@ -184,6 +183,8 @@ def _switch(
     if target == PUBLIC and not has_full_owner:
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
     cascade.cascade_package(tx, "move", repository, name, now, target)
+    if target == PUBLIC:
+        publisher_authority.set_first_owner(tx, name, None, now)
     if publishing_rules.get_rules(tx, target, name).trusted_only:
         publishing_rules.set_trusted_only(tx, target, name, True, now)
     result = MovedGrants(
@@ -219,15 +220,17 @@ def _drop_publishers(
 ) -> list[str]:
     """Remove the publishers that do not follow, and fetch access that has already ended."""
     dropped = []
-    for stored in publishers.of_package(tx, package.repository, package.name):
-        row, label = publishers.with_current_owner(tx, stored, now), stored.about or stored.issuer
-        if job_keys.owner_problem(tx, row, now) or not _may_follow(tx, row, target, now):
+    for row in publishers.of_package(tx, package.repository, package.name):
+        label = row.about or row.issuer
+        if publisher_authority.owner_problem(tx, row, now) or not _may_follow(tx, row, target, now):
             publishers.remove(tx, origin, row.repository, row.package, row.id, now)
             dropped.append(f"publisher {label}")
-        elif ended := [each for each in row.fetches if job_keys.fetch_problem(tx, row, each, now)]:
-            fetches = tuple(each for each in row.fetches if each not in ended)
-            tx.put(replace(stored, fetches=fetches))
-            dropped += [f"access of publisher {label} to {each}" for each in ended]
+            continue
+        removed_publishers.record(tx, row, now)  # an outdated file must not create it here again
+        ended = [n for n in row.fetches if publisher_authority.fetch_problem(tx, row, n, now)]
+        grantors = {name: row.grantors[name] for name in row.fetches if name not in ended}
+        tx.put(replace(row, fetches=tuple(grantors), grantors=grantors))
+        dropped += [f"access of publisher {label} to {each}" for each in ended]
     return dropped
 
 

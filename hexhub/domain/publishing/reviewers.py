@@ -5,13 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hexhub.domain.accounts import approvals_eligibility, grants, permissions, users
+from hexhub.domain.accounts import (
+    approvals_eligibility,
+    grants,
+    permissions,
+    publisher_authority,
+    users,
+)
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import governance
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.publishing import ci_starters
-from hexhub.domain.trusted_publishing import ci_logins, publishers
+from hexhub.domain.trusted_publishing import ci_logins
 from hexhub.formats.text.shell import format_command
 from hexhub.schema import Publisher, StagedRelease
 
@@ -117,7 +123,7 @@ def find_ci_shortages(view: View, repository: str, package: str = "") -> list[Ci
     authors: dict[tuple[str, str, str, str | None], set[str]] = {}
     for row in (row for prefix in prefixes for row in view.scan(Publisher, *prefix)):
         if ":" not in row.package:  # a project has no releases
-            owner = publishers.with_current_owner(view, row, None).acts_for
+            owner = publisher_authority.load(view, row).acts_for
             behind = Actor(creators=(grants.creator(view, row.created_by, row.created_at), owner))
             key = (row.repository, row.package, row.issuer, row.about)
             authors.setdefault(key, set()).update(behind.accountable)

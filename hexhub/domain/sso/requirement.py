@@ -8,7 +8,13 @@ from datetime import datetime, timedelta
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials, sessions, sso_confirmation, users
+from hexhub.domain.accounts import (
+    effective_credentials,
+    publisher_authority,
+    sessions,
+    sso_confirmation,
+    users,
+)
 from hexhub.domain.accounts.sso_confirmation import (
     CHANGES,
     DURATION,
@@ -24,7 +30,7 @@ from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.sso import blocks
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.durations import parse_duration
-from hexhub.schema import Publisher, Setting, SsoExemption, User
+from hexhub.schema import Setting, SsoExemption, User
 
 OFF = "off"
 RELEASE = "0.10.0"
@@ -120,15 +126,16 @@ def personal_keys(view: View, username: str, now: datetime) -> list[str]:
 
 def select_affected(view: View, accounts: Iterable[User], now: datetime) -> list[str]:
     """Name the users whom a block affects. SCIM creates many accounts that are never used."""
-    creators = {row.created_by for row in view.scan(Publisher)}
+    rows = publisher_authority.scan(view)
+    lenders = {name for row in rows for name in publisher_authority.list_users(row)}
     return [
         user.username
         for user in accounts
         if not user.disabled
         and (
             user.password_hash is not None
-            or (owner := f"user:{user.username}") in creators
-            or any(sessions.live(view, owner, now))
+            or user.username in lenders
+            or any(sessions.live(view, owner := f"user:{user.username}", now))
             or any(effective_credentials.active_keys(view, owner, now))
         )
     ]

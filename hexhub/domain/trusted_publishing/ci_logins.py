@@ -13,7 +13,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import users
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import identities
 from hexhub.domain.trusted_publishing import issuers
@@ -37,7 +37,6 @@ def put(
     tx: Transaction, origin: Origin, issuer: str, login: str, username: str, now: datetime
 ) -> CiLogin:
     """Map a login to an account, replacing any earlier mapping. Raises NotFound, Invalid."""
-    cluster_version.require(tx, "0.4.0", "CI login mappings")
     url, name = issuers.find(tx, issuer).url, _normalize(login)
     if name is None:
         raise Invalid({"login": f"must be 1 to {LOGIN_SIZE_MAX} printable characters"})

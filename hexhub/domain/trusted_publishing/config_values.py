@@ -3,19 +3,32 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 from msgspec import to_builtins
 
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
+from hexhub.errors import Invalid
 from hexhub.formats.configuration.hub_config_file import Publisher
 from hexhub.schema import PUBLIC, Publisher as PublisherRow
+from hexhub.schema.trusted_publishing import NO_GRANTOR
+
+AUTHORITY = ("owner", "grantors")
+"""The fields that an apply reads only when it creates the publisher."""
+GRANTOR = re.compile(r"operator|none|(user|admin):[a-z0-9_.-]{1,255}")
 
 
 def publisher_value(given: Publisher, repository: str) -> Any:
-    """Normalize a publisher for comparison by dropping default values."""
+    """Normalize a publisher for comparison by dropping default values. Raises Invalid."""
     default = [] if repository == PUBLIC else [repository]
     repositories = list(dict.fromkeys(given.repositories or default))
+    for name, grantor in (given.grantors or {}).items():
+        if name not in repositories:
+            raise Invalid({"grantors": f"{name[:100]} is not among the publisher's repositories"})
+        if grantor != f"org:{name}" and not GRANTOR.fullmatch(grantor):
+            kinds = f"operator, org:{name[:100]}, user:NAME, admin:NAME or none"
+            raise Invalid({"grantors": f"must be {kinds}"})
     return to_builtins(
         Publisher(
             issuer=None if given.issuer == GITHUB else given.issuer,
@@ -23,13 +36,16 @@ def publisher_value(given: Publisher, repository: str) -> Any:
             workflow=given.workflow or None,
             environment=given.environment or None,
             repositories=None if repositories == default else repositories,
+            owner=given.owner or None,
+            grantors=given.grantors or None,
         )
     )
 
 
 def identity(value: Any) -> str:
-    """Return the key of a publisher within its package: all its fields as JSON."""
-    return json.dumps(value, sort_keys=True, ensure_ascii=False)
+    """Return the key of a publisher within its package: its fields as JSON, without authority."""
+    fields = {name: each for name, each in value.items() if name not in AUTHORITY}
+    return json.dumps(fields, sort_keys=True, ensure_ascii=False)
 
 
 def value_of(row: PublisherRow) -> Any:
@@ -44,6 +60,15 @@ def value_of(row: PublisherRow) -> Any:
         ),
         row.repository,
     )
+
+
+def export_value(row: PublisherRow) -> Any:
+    """Return a stored publisher's entry, with its owner and grantors."""
+    value = value_of(row)
+    # An entry without `repositories` names the package's own, which this publisher may lack.
+    grantors = row.grantors or ({} if row.repository == PUBLIC else {row.repository: NO_GRANTOR})
+    authority = {"owner": row.acts_for, "grantors": grantors}
+    return value | {name: each for name, each in authority.items() if each}
 
 
 def name_of(row: PublisherRow) -> tuple[str, ...]:

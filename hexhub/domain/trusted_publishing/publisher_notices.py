@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hexhub.domain.accounts import grants
+from hexhub.domain.accounts import grants, stopped_publishers
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import change_notices, managed_items
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
@@ -37,7 +38,17 @@ def report_removal(tx: Transaction, row: Publisher) -> None:
     package = (row.repository, row.package)
     change_notices.add(tx, Lookup(NoticeKind.LAST_PUBLISHER, _find_lockout, package))
     if managed_items.get_managed(tx, "publisher", config_values.name_of(row)):
-        change_notices.add(tx, managed_items.removal_notice("this publisher"))
+        step = (
+            "Delete that entry. An apply can restore it if the entry names its owner and grantors."
+        )
+        notice = ChangeNotice(NoticeKind.MANAGED_ITEM, "hub.yaml manages this publisher.", step)
+        change_notices.add(tx, notice)
+
+
+def report_problems(tx: Transaction, row: Publisher, now: datetime) -> None:
+    """Warn if a new or reassigned publisher cannot publish or fetch."""
+    if notice := stopped_publishers.describe(tx, row, now):
+        change_notices.add(tx, notice)
 
 
 def _find_lockout(view: View, repository: str, package: str) -> Iterator[ChangeNotice]:

@@ -6,8 +6,8 @@ whose publishers match the job, and fetches from the repositories that those pub
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -15,12 +15,12 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials, permissions, sso_confirmation
+from hexhub.domain.accounts import effective_credentials, permissions, publisher_authority
 from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
-from hexhub.domain.catalog import owners, publishing_rules
+from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import audit, audit_params, cluster_version, validation
-from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.core.actors import NOBODY
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.projects import projects
@@ -29,6 +29,7 @@ from hexhub.domain.trusted_publishing import (
     issuers,
     job_scopes,
     publisher_notices,
+    removed_publishers,
 )
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
@@ -37,14 +38,13 @@ from hexhub.schema import (
     Issuer,
     Key,
     Organization,
-    Owner,
     Package,
     Permission,
     Provenance,
     Publisher,
     SpentToken,
-    User,
 )
+from hexhub.schema.trusted_publishing import to_grantor
 
 KEY_LIFETIME = timedelta(minutes=30)
 OWNERS_MAX, MATCHES_MAX, REFUSALS_MAX = 20, 500, 5
@@ -53,6 +53,7 @@ PUBLISHERS_MAX = 50
 """The limit per package."""
 CLAIMS_MAX = 10
 TEXT_LENGTH_MAX = 255
+OWNER = re.compile(r"(?:(user|org):)?([\w.-]{1,255})", re.ASCII)
 
 
 class AlreadyUsed(Unauthenticated):
@@ -76,7 +77,15 @@ class NotGranted:
 
 def of_package(view: View, repository: str, package: str) -> list[Publisher]:
     """The publishers of a package, oldest first."""
-    return list(view.scan(Publisher, repository, package))
+    return publisher_authority.scan(view, repository, package)
+
+
+def find(view: View, repository: str, package: str, id: str) -> Publisher:
+    """Return one publisher. Raises NotFound."""
+    row = view.get(Publisher, repository, package, id)
+    if row is None:
+        raise NotFound(f"no publisher {id} of {package}")
+    return publisher_authority.load(view, row)
 
 
 def pending(view: View, organization: str) -> list[Publisher]:
@@ -101,20 +110,50 @@ def add(
     fetches: object,
     now: datetime,
     *,
+    owner: object = None,
+) -> Publisher:
+    """Add a trusted publisher. Only the operator names `owner`. Raises Invalid, NotFound, Forbidden."""
+    row = build(
+        tx, origin, repository, package, issuer, claims, workflow, environment, fetches, now
+    )
+    if owner is not None:
+        if not origin.operator:
+            raise Forbidden(
+                "Only a hub administrator can name a publisher's owner. Omit the owner."
+            )
+        cluster_version.require_migrated(tx, "a named owner for a trusted publisher")
+        row = with_named_owner(tx, row, owner, now)
+    insert(tx, origin, row)
+    publisher_notices.report_problems(tx, row, now)
+    return row
+
+
+def build(
+    view: View,
+    origin: Origin,
+    repository: str,
+    package: str,
+    issuer: object,
+    claims: object,
+    workflow: object,
+    environment: object,
+    fetches: object,
+    now: datetime,
+    *,
     expected: bool = False,
 ) -> Publisher:
-    """Add a trusted publisher. Raises Invalid, NotFound, Forbidden.
+    """Validate a publisher with the default owner and the caller's grants, without storing it.
 
     A private package need not exist yet. With `expected`, neither does a public one, but jobs can
     publish it only after its first manual release.
     """
-    exists = tx.get(Package, repository, package) is not None
+    exists = view.get(Package, repository, package) is not None
     if not origin.operator:
-        permissions.require_owner(tx, origin.actor, repository, package, "full")
+        permissions.require_owner(view, origin.actor, repository, package, "full")
     if not exists:
         if repository == PUBLIC and not expected:
             raise NotFound(f"no package {package}: publish its first release manually")
-        if repository != PUBLIC and tx.get(Organization, repository) is None:
+        if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no organization {repository}")
         if package.startswith(PROJECT):
             package = PROJECT + projects.project_name(package.removeprefix(PROJECT))
@@ -122,8 +161,8 @@ def add(
             validation.check({"name": validation.package_name(package)})
     if not isinstance(issuer, str):
         raise Invalid({"issuer": "must be the name of an issuer"})
-    by = issuers.find(tx, issuer)
-    if len(of_package(tx, repository, package)) >= PUBLISHERS_MAX:
+    by = issuers.find(view, issuer)
+    if len(of_package(view, repository, package)) >= PUBLISHERS_MAX:
         raise Invalid({"issuer": f"a package has at most {PUBLISHERS_MAX} publishers"})
     row = Publisher(
         repository=repository,
@@ -134,54 +173,92 @@ def add(
         claims=_claims(by, claims),
         workflow=_text("workflow", workflow),
         environment=_text("environment", environment),
-        fetches=_fetches(tx, origin, repository, fetches),
-        acts_for=_acts_for(tx, origin, repository, package)
-        if exists or repository != PUBLIC
-        else "",
+        fetches=(fetched := _fetches(view, origin, repository, fetches)),
+        grantors={n: to_grantor(origin.creator, n, privileged=origin.operator) for n in fetched},
+        acts_for="",
         created_by=origin.creator,
         privileged=origin.operator,
         created_at=now,
     )
     if not expected:  # A configuration exported by an earlier release must still apply.
         validation.check(ci_claims.unmatchable(row.kind, row.claims, row.workflow))
+    return publisher_authority.with_default_owner(view, row, now)
+
+
+def insert(tx: Transaction, origin: Origin, row: Publisher) -> None:
+    """Store and audit a publisher that `build` validated."""
     tx.put(row)
-    _audit(tx, origin, "publisher.add", row, now)
+    removed_publishers.forget(tx, row)
+    audit_change(tx, origin, "publisher.add", row, row.created_at)
     publisher_notices.report_addition(tx, row)
-    return row
+
+
+def parse_owner(view: View, repository: str, given: object) -> str:
+    """Convert `NAME`, `user:NAME` or `org:NAME` to a publisher's owner. Raises Invalid."""
+    match = OWNER.fullmatch(given.lower()) if isinstance(given, str) else None
+    if match is None:
+        raise Invalid({"owner": "must be the name of a user or an organization"})
+    kind = match[1] or ("org" if view.get(Organization, match[2]) else "user")
+    if repository != PUBLIC and (kind, match[2]) != ("org", repository):
+        raise Invalid(
+            {"owner": f"a private package's publisher acts for {repository}: omit the owner"}
+        )
+    return f"{kind}:{match[2]}"
+
+
+def with_named_owner(view: View, row: Publisher, given: object, now: datetime) -> Publisher:
+    """Set an owner who can publish the package. Raises Invalid."""
+    owner = parse_owner(view, row.repository, given)
+    if row.repository == PUBLIC and (
+        problem := publisher_authority.account_problem(view, row.package, owner, now)
+    ):
+        name = publisher_authority.to_name(owner)
+        raise Invalid({"owner": f"{name} {problem}: name an active full owner of the package"})
+    return publisher_authority.with_owner(view, row, owner, now)
 
 
 def remove(
     tx: Transaction, origin: Origin, repository: str, package: str, id: str, now: datetime
 ) -> None:
-    """Remove a publisher and its running jobs' permissions. Raises NotFound."""
+    """Remove a publisher outside hub.yaml. Raises NotFound."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
-    row = tx.get(Publisher, repository, package, id)
-    if row is None:
-        raise NotFound(f"no publisher {id} of {package}")
+    row = find(tx, repository, package, id)
+    removed_publishers.record(tx, row, now)
+    delete(tx, origin, row, now)
+
+
+def delete(tx: Transaction, origin: Origin, row: Publisher, now: datetime) -> None:
+    """Delete a publisher and its running jobs' permissions."""
     job_keys.delete_publishers(tx, [row], now)
-    _audit(tx, origin, "publisher.remove", row, now)
+    audit_change(tx, origin, "publisher.remove", row, now)
     publisher_notices.report_removal(tx, row)
 
 
 def delete_all(tx: Transaction, repository: str, package: str, now: datetime) -> None:
     """Delete a removed package's publishers, because its name may get a new owner."""
-    job_keys.delete_publishers(tx, of_package(tx, repository, package), now)
+    rows = list(tx.scan(Publisher, repository, package))
+    for row in rows:
+        removed_publishers.record(tx, row, now)
+    job_keys.delete_publishers(tx, rows, now)
 
 
 def move(tx: Transaction, repository: str, package: str, target: str, now: datetime) -> None:
-    """Move a package's publishers to the `target` repository."""
-    rows = of_package(tx, repository, package)
+    """Move a package's publishers, all of whose grants work, to the `target` repository."""
+    rows = list(tx.scan(Publisher, repository, package))
     job_keys.delete_publishers(tx, rows, now)
     for row in rows:
-        fetches = (target if each == repository else each for each in row.fetches)
+        grantors = {
+            (target if name == repository else name): row.grantors[name] for name in row.fetches
+        }
+        grantors.pop(PUBLIC, None)
+        if target in grantors:
+            grantors[target] = f"org:{target}"
         moved = msgspec.structs.replace(
-            row,
-            repository=target,
-            fetches=tuple(each for each in dict.fromkeys(fetches) if each != PUBLIC),
-            acts_for=_owner(tx, target, package),
+            row, repository=target, fetches=tuple(grantors), grantors=grantors
         )
-        tx.put(moved)
+        tx.put(publisher_authority.with_default_owner(tx, moved, now))
+        removed_publishers.forget(tx, moved)
 
 
 def exchange(
@@ -215,20 +292,18 @@ def exchange(
     matches: list[Publisher] = []
     problems: list[str] = []
     for stored in sorted(named, key=lambda row: row.created_at):
-        row = with_current_owner(tx, stored, now)
+        row = publisher_authority.load(tx, stored)
         expected = ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
-        why = ci_claims.mismatch_reason(issuer.kind, expected, claims) or job_keys.owner_problem(
-            tx, row, now
-        )
-        if why is None and only is not None and only.domain == "repository":
-            why = job_keys.fetch_problem(tx, row, only.resource or "", now)
-        elif why is None and only is not None:
+        why = ci_claims.mismatch_reason(issuer.kind, expected, claims)
+        fetch = only.resource if only is not None and only.domain == "repository" else None
+        why = why or _access_problem(tx, row, fetch, now)
+        if why is None and only is not None and fetch is None:
             why = job_keys.event_problem(row, event)
         if why is None:
             matches.append(row)
         elif len(problems) < REFUSALS_MAX:
             problems.append(f"{row.repository}/{row.package}: {why}")
-            _audit(tx, origin, "publisher.refuse", row, now, why=why)
+            audit_change(tx, origin, "publisher.refuse", row, now, why=why)
     if not matches:
         return NotGranted("; ".join(problems) or _no_match_message(issuer, claims, requested))
     tx.put(token)
@@ -250,6 +325,17 @@ def exchange(
         if not job_keys.event_problem(row, event)
     )
     return Granted(issued[0], tuple(sorted(set(names))))
+
+
+def _access_problem(view: View, row: Publisher, fetch: str | None, now: datetime) -> str | None:
+    """Why a matching job is refused, with the command that restarts its publisher."""
+    problem = publisher_authority.owner_problem(view, row, now)
+    if problem is None and fetch is not None:
+        problem = publisher_authority.fetch_problem(view, row, fetch, now)
+    if problem is None or publisher_authority.is_pending(view, row):
+        return problem
+    command = publisher_authority.reassign_command(view, row, now, fetch)
+    return f"{problem}. A hub administrator can run `{command}`"
 
 
 def _pin(tx: Transaction, row: Publisher, pins: dict[str, str]) -> None:
@@ -307,8 +393,6 @@ def save_restriction(
 ) -> None:
     """Store and audit a change of `trusted_only` that the caller has authorized."""
     row = tx.get(Package, repository, package)
-    if only and row is None:
-        cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
     publishing_rules.set_trusted_only(tx, repository, package, only, now)
     subject = audit_params.package(row) if row else {"name": package, "repository": repository}
     organization = governing_organization(tx, repository, package)
@@ -418,88 +502,27 @@ def _fetches(view: View, origin: Origin, repository: str, given: object) -> tupl
     return tuple(dict.fromkeys(given))
 
 
-def _acts_for(view: View, origin: Origin, repository: str, package: str) -> str:
-    """Return the owner of job keys: the organization, or a full owner of a public package."""
-    if repository == PUBLIC and not origin.operator:
-        return _owner_behind(view, origin.actor, package) or _owner(view, repository, package)
-    owner = _owner(view, repository, package)
-    # An administrator who owns the package is responsible for its publisher, like any other owner.
-    own = _owner_behind(view, origin.actor, package) if owner.startswith("user:") else None
-    return own if repository == PUBLIC and own and own.startswith("user:") else owner
-
-
-def _owner_behind(view: View, actor: Actor, package: str) -> str | None:
-    """The owner through which an actor manages a public package: the user, or an organization."""
-    rows = list(view.scan(Owner, PUBLIC, package))
-    if actor.user and any(row.username == actor.name and row.level == owners.FULL for row in rows):
-        return f"user:{actor.name}"
-    administered = (row for row in rows if permissions.has_role(view, actor, row.username, "admin"))
-    return next((f"org:{row.username}" for row in administered), None)
-
-
-def _owner(view: View, repository: str, package: str) -> str:
-    """The governing organization of a package, or else a full owner. Raises Invalid."""
-    if organization := governing_organization(view, repository, package):
-        return f"org:{organization}"
-    full = [row for row in view.scan(Owner, repository, package) if row.level == owners.FULL]
-    if not full:
-        raise Invalid({"package": "has no full owner"})
-    return f"user:{full[0].username}"
-
-
-def _personal_owner(view: View, row: Publisher) -> str | None:
-    """Select among the users who own a public package, if an administrator added its publisher.
-
-    An administrator who is one of them is responsible for it. Otherwise, it outlasts a suspended owner.
-    """
-    if row.repository != PUBLIC or row.acts_for == row.created_by:
-        return None
-    if governing_organization(view, PUBLIC, row.package):
-        return None
-    rows = (each for each in view.scan(Owner, PUBLIC, row.package) if each.level == owners.FULL)
-    users = {f"user:{each.username}": view.get(User, each.username) for each in rows}
-    if row.created_by in users:
-        return row.created_by
-    active = [name for name, user in users.items() if user and not user.disabled]
-    needs_other = not row.acts_for or (row.acts_for in users and row.acts_for not in active)
-    return active[0] if active and needs_other else None
-
-
-def with_current_owner(view: View, row: Publisher, now: datetime | None) -> Publisher:
-    """Return a trusted publisher with `acts_for` set to the current owner, without saving it.
-
-    The owner changes when the public package is created or transferred.
-    """
-    if not row.acts_for.startswith("org:") and (own := _personal_owner(view, row)):
-        row = msgspec.structs.replace(row, acts_for=own)
-    kind, _, name = row.acts_for.partition(":")
-    owner, is_own = None, row.acts_for == row.created_by
-    if kind == "user" and (user := view.get(User, name)):
-        if sso_confirmation.has_access(view, user, now if is_own else None):
-            owner = _owner_behind(view, Actor(user=user), row.package)
-    elif not kind and view.get(Package, row.repository, row.package) is not None:
-        with suppress(Invalid):  # the package has no full owner
-            owner = _owner(view, row.repository, row.package)
-    return msgspec.structs.replace(row, acts_for=owner) if owner else row
-
-
-def _audit(
-    tx: Transaction, origin: Origin, action: str, row: Publisher, now: datetime, **more: str
+def audit_change(
+    tx: Transaction,
+    origin: Origin,
+    action: str,
+    row: Publisher,
+    now: datetime,
+    *,
+    organization: str | None = None,
+    **more: object,
 ) -> None:
+    """Record an event for the package's organization, and for the fetched `organization`."""
     package = tx.get(Package, row.repository, row.package)
-    params = {
+    params: audit.Params = {
         "package": audit_params.package(package) if package else {"name": row.package},
         "issuer": row.issuer,
         "claims": row.claims,
         "workflow": row.workflow,
         "environment": row.environment,
     }
-    audit.record(
-        tx,
-        origin,
-        action,
-        params | more,
-        now,
-        package=package,
-        organization=governing_organization(tx, row.repository, row.package),
-    )
+    params |= more | ({"repository": organization} if organization else {})
+    governing = governing_organization(tx, row.repository, row.package)
+    audit.record(tx, origin, action, params, now, package=package, organization=governing)
+    if organization not in (None, governing):  # a record belongs to one organization
+        audit.record(tx, origin, action, params, now, organization=organization)

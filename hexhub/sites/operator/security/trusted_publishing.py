@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.domain.accounts import viewers
-from hexhub.domain.trusted_publishing import issuers, publishers
+from hexhub.domain.trusted_publishing import issuers, publishers, reassignment
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Publisher
@@ -17,8 +17,8 @@ from hexhub.sites.shared.publishing import trusted_publishing as shared
 routes = Routes(operator_pipeline)
 
 PUBLISHER = """{id: str, repository: str, package: str, issuer: str, claims: object,
-    workflow: str|null, environment: str|null, repositories: [str], created_by: str,
-    created_at: time}"""
+    workflow: str|null, environment: str|null, repositories: [str], owner: str|null,
+    grantors: object, created_by: str, created_at: time}"""
 
 
 def _shown(row: Publisher) -> dict[str, object]:
@@ -86,6 +86,7 @@ async def list_publishers(call: Call) -> object:
         "workflow": str | None,
         "environment": str | None,
         "repositories": list[str] | None,
+        "owner": str | None,
     },
     status=201,
 )
@@ -110,6 +111,34 @@ async def remove_publisher(call: Call) -> object:
         call.now,
     )
     return {"id": path["id"], "warnings": []}
+
+
+@routes.post("/publishers/{repository}/{package}/{id}/reassign", allow=WRITE)
+@Spec(returns=PUBLISHER)
+async def reassign_publisher(
+    call: Call, *, owner: str | None, repositories: list[str] | None
+) -> object:
+    """Change a publisher's owner, or grant its access to these repositories again."""
+    where = (call.path["repository"], call.path["package"], call.path["id"])
+    row = await call.hub.store.transact(
+        reassignment.reassign, operator_origin(call), *where, owner, repositories or (), call.now
+    )
+    return _shown(row)
+
+
+@routes.delete("/publishers/{repository}/{package}/{id}/grants/{organization}", allow=WRITE)
+@Spec(returns=PUBLISHER)
+async def revoke_grant(call: Call) -> object:
+    """Revoke a publisher's access to an organization's repository."""
+    where = (call.path["repository"], call.path["package"], call.path["id"])
+    row = await call.hub.store.transact(
+        reassignment.revoke_fetch,
+        operator_origin(call),
+        *where,
+        call.path["organization"],
+        call.now,
+    )
+    return _shown(row)
 
 
 @routes.post("/publishers/{repository}/{package}/only", allow=WRITE)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.http.call import Call
@@ -19,6 +21,8 @@ def serialize(row: Publisher) -> dict[str, object]:
         "workflow": row.workflow,
         "environment": row.environment,
         "repositories": list(row.fetches),
+        "owner": row.acts_for or None,
+        "grantors": row.grantors,
         "created_by": row.created_by,
     }
 
@@ -26,7 +30,7 @@ def serialize(row: Publisher) -> dict[str, object]:
 async def add_publisher(call: Call, origin: Origin, repository: str, package: str) -> Publisher:
     """Add the trusted publisher that an API request's body describes."""
     return await call.hub.store.transact(
-        publishers.add,
+        partial(publishers.add, owner=call.body.get("owner")),
         origin,
         repository,
         package,

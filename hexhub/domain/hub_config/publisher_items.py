@@ -1,0 +1,210 @@
+"""Trusted publishers as items of hub.yaml. An apply never restarts one as a side effect.
+
+An entry matches a publisher whatever its `owner` and `grantors` say, because an outdated export
+would otherwise undo a reassignment or a revocation. They apply only when a publisher is created.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import grants, publisher_authority, sso_confirmation, stopped_publishers
+from hexhub.domain.core import cluster_version
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
+from hexhub.domain.core.governance import governing_organization
+from hexhub.domain.core.managed_items import get_managed
+from hexhub.domain.trusted_publishing import ci_claims, publishers, removed_publishers
+from hexhub.domain.trusted_publishing.config_values import AUTHORITY, export_value, name_of
+from hexhub.schema import PUBLIC, Membership, Publisher, User
+from hexhub.schema.trusted_publishing import NO_GRANTOR
+
+PUBLISHER = "publisher"
+
+Name = tuple[str, ...]
+
+
+def list_current(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    """Yield one entry for each distinct publisher."""
+    by_name: dict[Name, list[Publisher]] = {}
+    for row in publisher_authority.scan(view, *prefix):
+        by_name.setdefault(name_of(row), []).append(row)
+    return ((name, export_value(_best(view, rows))) for name, rows in by_name.items())
+
+
+def _best(view: View, twins: list[Publisher], now: datetime | None = None) -> Publisher:
+    """Of the publishers that one entry matches, return the newest with the fewest problems."""
+    return min(
+        reversed(twins), key=lambda row: len([*publisher_authority.find_problems(view, row, now)])
+    )
+
+
+def _matching(view: View, name: Name) -> list[Publisher]:
+    return [row for row in publishers.of_package(view, *name[:2]) if name_of(row) == name]
+
+
+def _same_source(view: View, name: Name, value: Any) -> Iterator[Publisher]:
+    """Yield the package's publishers with the issuer and source repository of `value`."""
+    for row in publishers.of_package(view, name[0], name[1]):
+        if row.issuer != value.get("issuer", ci_claims.GITHUB):
+            continue
+        old, new = row.claims.items(), value["claims"].items()
+        if row.about:
+            if row.about == ci_claims.identity(row.kind, value["claims"]):
+                yield row
+        elif old <= new or new <= old:  # A generic issuer has no claim for the repository.
+            yield row
+
+
+def find_edited(view: View, name: Name, wanted: Mapping[Name, Any]) -> Name | None:
+    """Return the publisher that the entry `name` is an edit of, if it is managed."""
+    value = wanted[name]
+    rows = sorted(
+        _same_source(view, name, value), key=lambda row: row.workflow != value.get("workflow")
+    )
+    names = (name_of(row) for row in rows)
+    return next((n for n in names if n not in wanted and get_managed(view, PUBLISHER, n)), None)
+
+
+def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None:
+    """Why an entry without a publisher is not applied; None if it is new, or can be restored."""
+    mark = removed_publishers.find(view, name)
+    if mark is None and get_managed(view, PUBLISHER, name) is None:
+        return None
+    repository, package = name[:2]
+    fetches = value.get("repositories") or ([] if repository == PUBLIC else [repository])
+    grantors = value.get("grantors", {})
+    if "owner" not in value or not grantors.keys() >= set(fetches):
+        return "its entry does not name its `owner` and all `grantors`"
+    owner = publishers.parse_owner(view, repository, value["owner"])
+    if repository == PUBLIC and (
+        problem := publisher_authority.account_problem(view, package, owner, now)
+    ):
+        return f"its owner {publisher_authority.to_name(owner)} {problem}"
+    for each, grantor in grantors.items():
+        problem = publisher_authority.grantor_problem(view, grantor, each, now)
+        if problem and grantor != NO_GRANTOR:
+            return problem
+    creator = mark.account if mark else None
+    if creator and creator.startswith("user:") and _has_left(view, name, creator, now):
+        return f"its creator {publisher_authority.to_name(creator)} no longer has access"
+    return None
+
+
+def _has_left(view: View, name: Name, account: str, now: datetime) -> bool:
+    """Offboarding removes the publishers that a user controls, whichever account they act for."""
+    user = view.get(User, publisher_authority.to_name(account))
+    if user is None or user.disabled or sso_confirmation.is_lasting(view, user.username, now):
+        return True
+    organization = governing_organization(view, *name[:2])
+    return bool(
+        organization and not (user.admin or view.get(Membership, organization, user.username))
+    )
+
+
+def put(
+    tx: Transaction,
+    origin: Origin,
+    name: Name,
+    value: Any,
+    now: datetime,
+    edited: Name | None = None,
+) -> None:
+    """Create an entry's publisher. An edit retains the authority of the `edited` one."""
+    default = publishers.build(
+        tx,
+        origin,
+        name[0],
+        name[1],
+        value.get("issuer", ci_claims.GITHUB),
+        value["claims"],
+        value.get("workflow"),
+        value.get("environment"),
+        value.get("repositories"),
+        now,
+        expected=True,
+    )
+    row = _with_named_authority(tx, default, value, now)
+    if edited and (former := _matching(tx, edited)):
+        row = _with_former_authority(tx, row, _best(tx, former, now), value)
+        removed_publishers.record_edit(tx, edited, now)
+    is_named = any(field in value for field in AUTHORITY)
+    is_stopped = any(publisher_authority.find_problems(tx, row, now))
+    if row != default and (is_named or is_stopped):  # an older member would derive the default
+        cluster_version.require_migrated(tx, "the owner and the grantors of a trusted publisher")
+    # Without the pinned IDs, whoever registers the repository's name next could publish.
+    pins = [each.pinned for each in _same_source(tx, name, value) if each.pinned]
+    publishers.insert(tx, origin, replace(row, pinned=pins[-1]) if pins else row)
+
+
+def _with_named_authority(view: View, row: Publisher, value: Any, now: datetime) -> Publisher:
+    """The accounts need not have access yet, because an export also configures a new hub."""
+    if "owner" in value:
+        owner = publishers.parse_owner(view, row.repository, value["owner"])
+        row = publisher_authority.with_owner(view, row, owner, now)
+    return replace(row, grantors=row.grantors | value.get("grantors", {}))
+
+
+def _with_former_authority(view: View, row: Publisher, former: Publisher, value: Any) -> Publisher:
+    # Repositories that reappear with a moved or removed publisher's entry were not added by an edit.
+    mark = removed_publishers.find(view, name_of(row))
+    named = value.get("grantors", {})
+    added = (
+        {n: named.get(n, NO_GRANTOR) for n in row.fetches}
+        if mark and mark.account
+        else row.grantors
+    )
+    return replace(
+        row,
+        acts_for=former.acts_for,
+        ignores_sso_block=former.ignores_sso_block,
+        grantors={name: former.grantors.get(name, added[name]) for name in row.fetches},
+    )
+
+
+def remove(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    """Delete the publishers that an entry matches."""
+    for row in _matching(tx, name):
+        publishers.delete(tx, origin, row, now)
+
+
+def list_notices(view: View, wanted: Mapping[Name, Any], now: datetime) -> list[ChangeNotice]:
+    """Warn about the entries that are stopped or skipped, or name other accounts. Use a thread."""
+    return list(_find_notices(view, wanted, now))
+
+
+def _find_notices(view: View, wanted: Mapping[Name, Any], now: datetime) -> Iterator[ChangeNotice]:
+    for name, value in sorted(wanted.items()):
+        edited = None if (rows := _matching(view, name)) else find_edited(view, name, wanted)
+        if rows := rows or (_matching(view, edited) if edited else []):
+            row = _best(view, rows, now)
+            notice = stopped_publishers.describe(view, row, now)
+            yield from filter(None, [notice or _describe_difference(view, row, value)])
+        elif reason := skip_reason(view, name, value, now):
+            source = ", ".join(value["claims"].values())
+            yield ChangeNotice(
+                NoticeKind.STOPPED_PUBLISHER,
+                f"Skipped the removed publisher {source} for {name[0]}/{name[1]}: {reason}.",
+                "Delete the entry, or add the publisher again with: hexhub publisher add",
+            )
+
+
+def _describe_difference(view: View, row: Publisher, value: Any) -> ChangeNotice | None:
+    owner = value.get("owner", row.acts_for).lower()
+    is_same_owner = owner in (row.acts_for, publisher_authority.to_name(row.acts_for))
+    named = value.get("grantors", {})
+    if is_same_owner and all(row.grantors.get(n, each) == each for n, each in named.items()):
+        return None
+    stored = "".join(f", and fetches from {n} through {each}" for n, each in row.grantors.items())
+    return ChangeNotice(
+        NoticeKind.STOPPED_PUBLISHER,
+        f"The publisher {grants.from_publisher(view, row).name} differs from its entry: "
+        f"it acts for {row.acts_for or 'the first owner'}{stored}. An apply changes neither.",
+        "Update the entry, or run this with --owner or --fetch: "
+        f"{publisher_authority.reassign_command(view, row, None)}",
+    )
