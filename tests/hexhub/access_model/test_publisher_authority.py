@@ -31,7 +31,7 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.domain.lifecycle import accounts, package_moves
 from hexhub.domain.publishing import releases
-from hexhub.domain.trusted_publishing import issuers, publishers
+from hexhub.domain.trusted_publishing import issuers, publishers, reassignment
 from hexhub.errors import Forbidden, Invalid, NotFound
 from tests.hexhub.packages import package
 
@@ -39,8 +39,8 @@ USERS, ORGANIZATIONS = ("ann", "bob", "cyd", "root"), ("acme", "beta")
 PUBLISH, STEPS = "publish", 24
 EVENTS = (
     *("suspend", "resume", "block", "sign_in", "add_owner", "remove_owner", "apply") * 3,
-    *("transfer", "move", "export", "add", "remove", "join", "leave") * 2,
-    *("delete", "reassign", "revoke", "edit", "first_release"),
+    *("transfer", "move", "export", "add", "remove", "join", "leave", "reassign") * 2,
+    *("delete", "revoke", "edit", "first_release"),
 )
 
 
@@ -192,12 +192,13 @@ class World:
     def reassign(self):
         row, owner = self.pick(s.Publisher), self.random.choice([None, *USERS])
         where = (row.repository, row.package, row.id)
-        publishers.reassign(self.tx, self.origin(), *where, owner, (), self.now)
+        fetches = [name for name in row.fetches if self.random.random() < 0.3]
+        reassignment.reassign(self.tx, self.origin(), *where, owner, fetches, self.now)
         return Event(f"reassign {row.about} {owner}", named=frozenset([row.about]))
 
     def revoke(self):
         row, name = self.pick(s.Publisher), self.random.choice(ORGANIZATIONS)
-        self.do(publishers.revoke_fetch, row.repository, row.package, row.id, name)
+        self.do(reassignment.revoke_fetch, row.repository, row.package, row.id, name)
         return Event(f"revoke {row.about} {name}")
 
     # hub.yaml
@@ -219,10 +220,16 @@ class World:
 
     def apply(self):
         file = self.random.choice(self.files)
-        before = {row.about for row in self.tx.scan(s.Publisher)}
-        self.apply_file(file)
-        named = {each["claims"]["repository"] for each in entries(file) if "owner" in each}
-        return Event(f"apply {self.files.index(file)}", named=frozenset(named - before))
+        # Only an entry with an owner names a publisher, and only one that its package lacks.
+        before = {(row.repository, row.package, row.about) for row in self.tx.scan(s.Publisher)}
+        wanted = self.apply_file(file)
+        named = (
+            (*name[:2], entry["claims"]["repository"])
+            for name, entry in wanted["publisher"].items()
+            if "owner" in entry
+        )
+        restored = frozenset(each[2] for each in named if each not in before)
+        return Event(f"apply {self.files.index(file)}", named=restored)
 
     def edit(self):
         """Changing every entry at once names no publisher."""
@@ -238,6 +245,7 @@ class World:
         self.now += timedelta(milliseconds=1)
         box = WebhookCipher(self.hub)
         hub_config.apply(self.tx, self.origin(), wanted, box, self.now, prune=False)
+        return wanted
 
     # Jobs
 
@@ -342,7 +350,7 @@ async def check(hub, seeds):
 
 @pytest.mark.extended
 async def test_jobs_and_side_effects_never_restart_a_publisher(hub):
-    seen = await check(hub, range(1, 41))
+    seen = await check(hub, range(1, 151))
     stops = ("suspend", "block", "remove_owner", "transfer", "move", "delete", "leave", "revoke")
     restarts = ("resume", "sign_in", "add_owner", "reassign", "apply", "first_release")
     assert {f"stop after {each}" for each in stops} <= seen.keys()
