@@ -88,7 +88,7 @@ def grantor_problem(view: View, grantor: str, repository: str, now: datetime | N
     if grantor in ("operator", f"org:{repository}"):
         return None
     if not (name := to_name(grantor)):
-        return f"its access to {repository} was revoked, or never valid"
+        return "its access was revoked, or was never valid"
     user, member = view.get(User, name), view.get(Membership, repository, name)
     problem: str | None
     if user and not member and not (user.admin and grantor.startswith("admin:")):
@@ -98,7 +98,7 @@ def grantor_problem(view: View, grantor: str, repository: str, now: datetime | N
         administers = user and (user.admin or (member and member.role == "admin"))
         is_spared = administers and now and not sso_confirmation.is_lasting(view, name, now)
         problem = _inactivity(view, user, None if is_spared else now)
-    return problem and f"its access to {repository} comes from {name}, who {problem}"
+    return problem and f"its access comes from {name}, who {problem}"
 
 
 def _inactivity(view: View, user: User | None, now: datetime | None) -> str | None:
@@ -116,7 +116,7 @@ def find_problems(view: View, row: Publisher, now: datetime | None) -> Iterator[
         yield f"cannot publish: {problem}"
     for repository in row.fetches:
         if problem := fetch_problem(view, row, repository, now):
-            yield f"cannot fetch: {problem}"
+            yield f"cannot fetch from {repository}: {problem}"
 
 
 def is_pending(view: View, row: Publisher) -> bool:

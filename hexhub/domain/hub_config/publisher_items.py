@@ -89,7 +89,7 @@ def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None
     for each, grantor in grantors.items():
         problem = publisher_authority.grantor_problem(view, grantor, each, now)
         if problem and grantor != NO_GRANTOR:
-            return problem
+            return f"it cannot fetch from {each}, because {problem}"
     creator = mark.account if mark else None
     if creator and creator.startswith("user:") and _has_left(view, name, creator, now):
         return f"its creator {publisher_authority.to_name(creator)} no longer has access"
@@ -147,6 +147,7 @@ def _with_named_authority(view: View, row: Publisher, value: Any, now: datetime)
     if "owner" in value:
         owner = publishers.parse_owner(view, row.repository, value["owner"])
         row = publisher_authority.with_owner(view, row, owner, now)
+        row = replace(row, ignores_sso_block=value.get("ignore_sso_block", False))
     return replace(row, grantors=row.grantors | value.get("grantors", {}))
 
 

@@ -14,7 +14,7 @@ from hexhub.formats.configuration.hub_config_file import Publisher
 from hexhub.schema import PUBLIC, Publisher as PublisherRow
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
-AUTHORITY = ("owner", "grantors")
+AUTHORITY = ("owner", "ignore_sso_block", "grantors")
 """The fields that an apply reads only when it creates the publisher."""
 GRANTOR = re.compile(r"operator|none|(user|admin):[a-z0-9_.-]{1,255}")
 
@@ -37,6 +37,7 @@ def publisher_value(given: Publisher, repository: str) -> Any:
             environment=given.environment or None,
             repositories=None if repositories == default else repositories,
             owner=given.owner or None,
+            ignore_sso_block=given.ignore_sso_block or None,
             grantors=given.grantors or None,
         )
     )
@@ -67,7 +68,11 @@ def export_value(row: PublisherRow) -> Any:
     value = value_of(row)
     # An entry without `repositories` names the package's own, which this publisher may lack.
     grantors = row.grantors or ({} if row.repository == PUBLIC else {row.repository: NO_GRANTOR})
-    authority = {"owner": row.acts_for, "grantors": grantors}
+    authority = {
+        "owner": row.acts_for,
+        "ignore_sso_block": row.ignores_sso_block,
+        "grantors": grantors,
+    }
     return value | {name: each for name, each in authority.items() if each}
 
 

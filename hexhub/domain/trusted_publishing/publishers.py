@@ -332,6 +332,7 @@ def _access_problem(view: View, row: Publisher, fetch: str | None, now: datetime
     problem = publisher_authority.owner_problem(view, row, now)
     if problem is None and fetch is not None:
         problem = publisher_authority.fetch_problem(view, row, fetch, now)
+        problem = problem and f"cannot fetch from {fetch}: {problem}"
     if problem is None or publisher_authority.is_pending(view, row):
         return problem
     command = publisher_authority.reassign_command(view, row, now, fetch)
@@ -521,7 +522,7 @@ def audit_change(
         "workflow": row.workflow,
         "environment": row.environment,
     }
-    params |= more | ({"repository": organization} if organization else {})
+    params |= more | ({"fetched": organization} if organization else {})
     governing = governing_organization(tx, row.repository, row.package)
     audit.record(tx, origin, action, params, now, package=package, organization=governing)
     if organization not in (None, governing):  # a record belongs to one organization

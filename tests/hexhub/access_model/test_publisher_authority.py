@@ -311,7 +311,7 @@ def check_restarts(seed, trace, seen):
                 is_renamed = event.moved and event.moved[0] in before and event.moved[1] == ability
                 assert (
                     source in event.named or event.regains in waits_for or is_first or is_renamed
-                ), (seed, source, ability, [each[0].text for each in trace[: position + 1]])
+                ), f"{seed} {source} {ability}: {[each[0].text for each in trace[: position + 1]]}"
                 seen[f"restart after {event.text.split()[0]}"] += 1
             seen[f"stop after {event.text.split()[0]}"] += bool(before - abilities)
             # The accounts of a stopped publisher are those with which it stopped.

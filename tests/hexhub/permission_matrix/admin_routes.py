@@ -195,6 +195,8 @@ WRITE = (
     "POST /publishers/{repository}/{package}",
     "POST /publishers/{repository}/{package}/only",
     "DELETE /publishers/{repository}/{package}/{id}",
+    "POST /publishers/{repository}/{package}/{id}/reassign",
+    "DELETE /publishers/{repository}/{package}/{id}/grants/{organization}",
     "PUT /public-packages",
     "PUT /quotas/{repository}",
     "DELETE /quotas/{repository}",

@@ -34,6 +34,9 @@ organizations:
           repository: acme/core
         workflow: publish.yml
         environment: release
+        owner: org:acme
+        grantors:
+          acme: org:acme
     publishing:
       secret_scan: block
       approvals: 1

@@ -14,7 +14,7 @@ EXPORTED = {
     s.NamedUpstream: ("key_from",),
     s.Organization: (),
     s.Policy: (),
-    s.Publisher: ("id", "pinned", "acts_for", "created_by", "privileged"),
+    s.Publisher: ("id", "pinned", "created_by", "privileged"),
     s.PublishingRules: ("lower_to", "agreed", "preconfigured"),
     s.Quota: ("used_bytes", "used_packages"),
     s.ReservedName: (),

@@ -322,7 +322,6 @@ async def test_an_export_names_only_the_exclusions_in_use(hubs):
         "network rules": lambda: run(node, "network block 203.0.113.0/24"),
         "generated webhook secrets": lambda: run(node, f"hook add {CHAT}"),
         "pinned repository IDs": lambda: edit_publisher(pinned={"repository_id": "1"}),
-        "fetch restrictions of publishers": lambda: edit_publisher(fetches=()),
         "mirror settings": lambda: store.transact(mirror_settings.put, OPERATOR, paused, now),
     }.items():
         assert label not in (await run(node, "export")).err

@@ -376,6 +376,19 @@ ROWS = [
         given=[end_first_sso_period, require_sso],
     ),
     Row(
+        Kind.STOPPED_PUBLISHER,
+        "warning: The publisher acme/core for acme/core cannot fetch from acme: its access was "
+        "revoked, or was never valid. A hub administrator can remove it with "
+        "`hexhub publisher remove acme/core {id}`, or restart it with: "
+        "hexhub publisher reassign acme/core {id} --fetch acme",
+        [
+            *commands("publisher reassign acme/core {id}"),
+            ("admin_api", "POST /publishers/acme/core/{id}/reassign", {}),
+            *files({}, plan=True),
+        ],
+        given=[run(ADD_PUBLISHER), run("publisher revoke acme/core {id} --fetch acme")],
+    ),
+    Row(
         Kind.LAST_PUBLISHER,
         "warning: acme/core accepts releases only from trusted publishers, and this is the last one. "
         "Publishing will fail until you add a publisher or allow owners to publish.",

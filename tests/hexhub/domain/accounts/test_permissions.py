@@ -14,6 +14,7 @@ OWNERS = {"key", "token", "row", "actor", "credential", "given"}
 """How variables with such a field are called here."""
 
 ELSEWHERE = {
+    "schema/publisher_migration.py": "stores what the key of an earlier release could grant",
     "domain/auth/authorization_codes.py": "hands on what a person agreed to",
     "domain/auth/device_codes.py": "hands on what a person agreed to",
     "domain/core/audit_params.py": "writes them down",

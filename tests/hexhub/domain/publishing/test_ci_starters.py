@@ -170,8 +170,6 @@ async def test_a_row_that_an_older_member_rewrote_still_bars_the_starter(hub, ci
 async def test_the_controls_wait_for_every_member(hub, ci, monkeypatch):
     monkeypatch.setattr(cluster_version, "all_members_run", lambda *_: False)
     with pytest.raises(MemberTooOld):
-        await operate(hub, ci_logins.put, "ci", "o-lee", "olaf")
-    with pytest.raises(MemberTooOld):
         await require(hub, require_ci_mapping=True)
 
 

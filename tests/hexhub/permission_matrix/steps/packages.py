@@ -103,6 +103,8 @@ async def change_publishers(probe):
     typed = {"issuer": "ci", "sources": "acme/other"}
     await probe.post(f"{MANAGE}/publisher", typed)
     newest = max(probe.rows(schema.Publisher, "acme", "sec"), key=lambda row: row.created_at)
+    await probe.post(f"/api/admin/publishers/acme/sec/{newest.id}/reassign", {})
+    await probe.delete(f"/api/admin/publishers/acme/sec/{newest.id}/grants/acme")
     await probe.post(f"{MANAGE}/unpublisher", {"id": newest.id})
     await probe.post("/orgs/acme/publishers", typed | {"package": "sec"})
     await probe.post(f"{MANAGE}/trusted-only", {"only": "yes"})

@@ -12,7 +12,7 @@ from hexhub.domain.auth import job_keys, keys, principals
 from hexhub.domain.lifecycle import access_review, package_moves
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.errors import Forbidden, Unauthenticated
-from hexhub.schema import Key, Publisher, Token
+from hexhub.schema import Key, Publisher, Token, publisher_migration
 from tests.hexhub.grants import authorize_device, bearer, code, exchange, second_factor
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
@@ -72,6 +72,7 @@ async def test_a_package_key_cannot_grant_fetch_access(hub, ci, published):
 async def test_an_existing_publisher_loses_what_its_key_could_not_grant(hub, ci, published):
     await add_publisher(await hub.key("mara", "package:acorn"), "hexpm/acorn", "other/acorn")
     await rewrite(hub, Publisher, "hexpm", fetches=("acme",))
+    await hub.hub.store.transact(publisher_migration.store_authority)
     job = await ci.key(repository="other/acorn")
     assert (await job.get(TARBALL)).status == 404
     assert (await job.publish(package("acorn", "1.1.0"))).status == 201
@@ -103,6 +104,7 @@ async def test_a_job_publishes_a_public_package_of_an_organization(hub, mara, ci
     assert (await job.publish(package("acorn", "1.1.0"))).status == 201
     assert (await job.get("/api/repos/acme/packages")).status == 404
     await rewrite(hub, Publisher, "hexpm", acts_for="user:mara")
+    await hub.hub.store.transact(publisher_migration.store_authority)
     job = await ci.key(repository="acme/acorn", jti="2")
     assert (await job.publish(package("acorn", "1.2.0"))).status == 201
 

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from hexhub.domain.accounts import suspension, users
-from hexhub.domain.auth import job_keys
+from hexhub.domain.accounts import publisher_authority, suspension, users
 from hexhub.domain.sso import group_roles
+from hexhub.domain.trusted_publishing import reassignment
 from hexhub.schema import Publisher
 from tests.hexhub import hubs
 from tests.hexhub.grants import bearer, exchange, second_factor
@@ -71,7 +71,7 @@ async def test_a_hub_key_cannot_appoint_administrators_and_ends_with_a_demotion(
     assert (await apply(mara, file)).status == 401
 
 
-async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
+async def test_only_a_reassignment_repairs_a_publisher_whose_creator_left(hub):
     mara, olaf = [await hub.user(n, admin=True, permissions=("hub",)) for n in ("mara", "olaf")]
     await hub.organization("forest", mara)
     job = {"claims": {"repository": "acme/core"}, "repositories": ["acme", "forest"]}
@@ -82,16 +82,17 @@ async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
     def state():
         with hub.hub.store.view() as view:
             (row,) = view.scan(Publisher)
-            return row.id, job_keys.fetch_problem(view, row, "forest", None) is None
+            return row.id, publisher_authority.fetch_problem(view, row, "forest", None) is None
 
     assert (await apply(olaf, file)).status == 200
     await operate(hub, suspension.suspend, "olaf")
-    assert not state()[1]
+    id, fetches = state()
+    assert not fetches
     assert (await apply(mara, file)).status == 200
-    repaired = state()
-    assert repaired[1]
+    assert state() == (id, False)
+    await operate(hub, reassignment.reassign, "acme", "core", id, None, ["forest"])
     await apply(mara, file)
-    assert state() == repaired
+    assert state() == (id, True)
 
 
 @pytest.mark.parametrize("departure", ["suspension", "removal", "own organization"])
@@ -117,7 +118,7 @@ async def test_applying_again_does_not_restore_a_departed_users_own_publisher(hu
     with hub.hub.store.view() as view:
         (row,) = view.scan(Publisher)
         assert row.created_by == "user:olaf"
-        assert job_keys.fetch_problem(view, row, "acme", None)
+        assert publisher_authority.fetch_problem(view, row, "acme", None)
 
 
 async def test_a_write_member_revokes_only_keys_that_they_could_create(hub, mara):

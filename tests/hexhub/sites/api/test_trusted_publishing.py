@@ -185,7 +185,7 @@ async def test_a_public_package_publisher_works_while_its_creator_is_a_full_owne
     await mara.put("/api/packages/pub/owners/vera", {"level": "full", "transfer": True})
     response = await ci.exchange(repository="mara/pub", repository_id="9", jti="2")
     assert response.status == 403
-    assert "no longer a full owner" in response.value["message"]
+    assert "acts for mara, who is not a full owner" in response.value["message"]
 
 
 async def test_oauth_token_exchange_issues_a_job_key(hub, ci):

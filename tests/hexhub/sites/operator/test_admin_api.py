@@ -7,7 +7,7 @@ from urllib.parse import quote, urlencode, urljoin
 
 import pytest
 
-from hexhub.domain.auth import job_keys
+from hexhub.domain.accounts import publisher_authority
 from hexhub.schema import AuditRecord, Owner, Publisher
 from hexhub.services.webhook_delivery.webhooks_payloads import summarize
 from hexhub.sites import operator
@@ -166,7 +166,10 @@ async def test_publisher_added_with_an_admin_key_can_fetch(hub, root):
     body = {"issuer": "ci", "claims": VALUES["claims"], "repositories": ["acme"]}
     assert (await root.post(f"{API}/publishers/acme/core", body)).status == 201
     with hub.hub.store.view() as view:
-        assert job_keys.fetch_problem(view, next(view.scan(Publisher)), "acme", None) is None
+        assert (
+            publisher_authority.fetch_problem(view, next(view.scan(Publisher)), "acme", None)
+            is None
+        )
 
 
 async def test_invitation_is_valid_while_its_sender_administers_the_hub(hub, root):

@@ -96,3 +96,29 @@ async def test_the_first_publish_creates_the_package_and_logs_its_provenance(
     built = "Built from acme/core at 3f2c1a9 by publish.yml"
     for page in ("/orgs/acme?show=audit", "/packages/acme/core?show=audit"):
         assert built in (await acme.get(page)).text
+
+
+async def test_administrators_see_and_revoke_the_fetch_access_of_other_publishers(hub, acme):
+    tomas = await hub.key("tomas", "api")
+    await tomas.publish(package("side"))
+    body = {"issuer": "github", "claims": {"repository": "tomas/side"}, "repositories": ["acme"]}
+    assert (await tomas.post("/api/packages/side/publishers", body)).status == 201
+    shown = await acme.get(PAGE)
+    assert all(each in shown.text for each in ("hexpm/side", "tomas/side", ">tomas<", "Active"))
+    (form,) = (each for each in shown.forms() if each.fields.get("act") == "revoke")
+
+    await (member := Browser(hub)).sign_in("tomas", PASSWORD)
+    target = {name: form.fields[name] for name in ("act", "repository", "package", "id")}
+    assert (
+        await member.post(PAGE, (await member.get("/orgs")).forms()[0].fields | target)
+    ).status in (403, 404)
+    assert "tomas/side" in (await acme.get(PAGE)).text
+
+    assert (await acme.post(PAGE, form.fields)).status == 303
+    assert "tomas/side" not in (await acme.get(PAGE)).text
+    (row,) = (await tomas.get("/api/packages/side/publishers")).value
+    assert row["grantors"] == {"acme": "none"}
+    assert (
+        b"publisher.revoke"
+        in (await (await hub.key("mara", "api")).get("/api/orgs/acme/audit-logs")).body
+    )

@@ -2,16 +2,19 @@
 
 import json
 from dataclasses import replace
+from functools import partial
 
 import msgspec
 import pytest
 
 from hexhub.domain.accounts import invitations, users
+from hexhub.domain.catalog import owners
+from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.monitoring.findings.access import check_administrators
-from hexhub.schema import Publisher, Setting, SsoBlock
+from hexhub.schema import Publisher, Setting, SsoBlock, publisher_migration
 from hexhub.services.sso import sso_blocks, sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
@@ -78,7 +81,7 @@ async def test_a_cached_download_ends_at_the_creators_deadline(node, ci):
     node.hub.clock.advance(30)
     assert (await job.get(TARBALL)).status != 200
     assert (await job.publish(package("side", "2.0.0"))).status == 401
-    assert "mara, who added this publisher, has been blocked" in (await ci.exchange()).body.decode()
+    assert "acts for mara, who has been blocked" in (await ci.exchange()).body.decode()
     await node("sso", "exempt", "mara")
     assert (await job.get(TARBALL)).status == 200
 
@@ -96,11 +99,9 @@ async def shared(node, mara):
         yield Job(node.hub, issuer)
 
 
-@pytest.mark.parametrize("event", ["block", "suspension", "transfer"])
-async def test_an_operators_publisher_outlasts_an_owner(node, mara, shared, event):
-    if event == "suspension":
-        assert (await node("user", "suspend", "mara")).code == 0
-    elif event == "transfer":
+@pytest.mark.parametrize("event", ["block", "transfer"])
+async def test_an_operators_publisher_outlasts_an_owners_block(node, mara, shared, event):
+    if event == "transfer":
         body = {"level": "full", "transfer": True}
         assert (await mara.put("/api/packages/side/owners/acme", body)).status == 204
     node.hub.clock.advance(9 * DAY)
@@ -108,51 +109,84 @@ async def test_an_operators_publisher_outlasts_an_owner(node, mara, shared, even
     assert (await (await shared.key()).publish(package("side", "2.0.0"))).status == 201
 
 
+async def test_no_co_owner_replaces_the_suspended_owner_of_an_operators_publisher(node, shared):
+    assert (await node("user", "suspend", "mara")).code == 0
+    assert "acts for mara, who is suspended" in (await shared.exchange()).value["message"]
+
+
 async def test_an_administrators_own_publisher_stops_despite_a_co_owner(node, shared):
-    def attribute_to_zoe(tx):  # as after a remote command
+    def attribute_to_zoe(tx):  # as after a remote command of an earlier release
         (row,) = tx.scan(Publisher)
         tx.put(msgspec.structs.replace(row, created_by="user:zoe"))
+        publisher_migration.store_authority(tx)
 
     await node.hub.hub.store.transact(attribute_to_zoe)
     await node("sso", "exempt", "mara")
     node.hub.clock.advance(9 * DAY)
-    assert (
-        "zoe, who added this publisher, has been blocked" in (await shared.exchange()).body.decode()
-    )
+    assert "acts for zoe, who has been blocked" in (await shared.exchange()).body.decode()
     assert json.loads((await node("sso", "status", "--json")).out)["stopped_publishers"]
 
 
 @pytest.mark.parametrize("acts_for", ["user:mara", ""], ids=["earlier-release", "before-package"])
 @pytest.mark.parametrize("change", ["removal", "demotion", "transfer", "deletion"])
 async def test_an_administrators_unused_publisher_stops_with_the_ownership(
-    node, mara, shared, change, acts_for
+    node, mara, shared, change, acts_for, monkeypatch
 ):
+    monkeypatch.setattr(cluster_version, "is_migrated", lambda view: False)
+
     def attribute_to_zoe(tx):
         (row,) = tx.scan(Publisher)
         tx.put(msgspec.structs.replace(row, created_by="user:zoe", acts_for=acts_for))
 
     await node.hub.hub.store.transact(attribute_to_zoe)
-    owners = "/api/packages/side/owners"
+    path = "/api/packages/side/owners"
     if change == "deletion":
         assert "still active" not in (await node("user", "suspend", "zoe")).err
         assert (await node("user", "delete", "zoe", "--yes")).code == 0
     elif change == "removal":
-        response = await mara.delete(f"{owners}/zoe")
+        response = await mara.delete(f"{path}/zoe")
     elif change == "demotion":
-        response = await mara.put(f"{owners}/zoe", {"level": "maintainer"})
+        response = await mara.put(f"{path}/zoe", {"level": "maintainer"})
     else:
-        response = await mara.put(f"{owners}/mara", {"level": "full", "transfer": True})
+        response = await mara.put(f"{path}/mara", {"level": "full", "transfer": True})
     assert change == "deletion" or response.status == 204
     assert "zoe" in (await shared.exchange()).value["message"]
 
 
 async def test_a_transfer_does_not_give_a_stopped_publisher_to_the_organization(node, ci, mara):
-    body = {"level": "full", "transfer": True}
-    assert (await mara.put("/api/packages/side/owners/acme", body)).status == 204
     node.hub.clock.advance(8 * DAY)
+    transfer = partial(owners.put, transfer=True, now=node.hub.hub.now())
+    await node.hub.hub.store.transact(transfer, OPERATOR, "hexpm", "side", "acme", "full")
+    await node("sso", "exempt", "mara")
     assert (await ci.exchange()).status != 200
     with node.hub.hub.store.view() as view:
         assert [row.acts_for for row in view.scan(Publisher)] == ["user:mara"]
+
+
+@pytest.mark.parametrize("role", ["hub administrator", "admin", "read"])
+async def test_only_a_lasting_block_pauses_an_administrators_grant(node, sso, ci, role):
+    is_remote = role == "hub administrator"
+    ada = await node.hub.user("ada", admin=is_remote)
+    await node.hub.organization("grove", ada)
+    body = {"issuer": "ci", "claims": {"repository": "grove/tool"}, "repositories": ["acme"]}
+    if is_remote:
+        ada, path = await node.hub.key("ada", "admin"), "/api/admin/publishers/grove/tool"
+    else:
+        await node("org", "member", "add", "acme", "ada", "--role", role)
+        path = "/api/repos/grove/packages/tool/publishers"
+    assert (await ada.post(path, body)).status == 201
+
+    async def fetches():
+        node.hub.clock.advance(1)
+        return (await (await ci.key(repository="grove/tool")).get(TARBALL)).status == 200
+
+    assert await fetches()
+    node.hub.clock.advance(9 * DAY)
+    assert await fetches() == (role != "read")
+    now = node.hub.hub.now()
+    marker = SsoBlock(username="ada", since=now, lasting_at=now)
+    await node.hub.hub.store.transact(lambda tx: tx.put(marker))
+    assert not await fetches()
 
 
 async def test_every_report_shows_the_date_and_what_remains(node, ci):

@@ -1,0 +1,244 @@
+"""A publisher's stored owner and grantors, through the commands, hub.yaml and a job's requests."""
+
+import json
+import re
+
+import pytest
+import yaml
+
+from hexhub.domain.core import cluster_version
+from hexhub.domain.trusted_publishing import issuers
+from hexhub.errors import MemberTooOld
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.packages import package
+from tests.hexhub.sites.api.ci_jobs import Job, operate
+from tests.support.issuer import issuing
+
+ENTRY = {"issuer": "ci", "claims": {"repository": "olaf/side"}, "repositories": ["acme"]}
+ADD = "publisher add side --issuer ci --claim repository=olaf/side --fetch acme"
+WORKS, CANNOT_FETCH = (201, 200), (201, 404)
+
+
+class Scene:
+    """olaf is a member of acme, and owns the public package side together with vera."""
+
+    def __init__(self, node, ci, folder):
+        self.node, self.ci, self.folder, self.runs = node, ci, folder, 0
+
+    async def run(self, line, code=0):
+        self.node.hub.clock.advance(1)
+        output = await self.node(*line.split())
+        assert output.code == code, output.err
+        return output
+
+    async def add_as_olaf(self, path="/api/packages/side/publishers"):
+        assert (await self.olaf.post(path, ENTRY)).status == 201
+
+    async def row(self, name="side"):
+        (row,) = json.loads((await self.run(f"publisher list {name} --json")).out)
+        return row
+
+    async def job(self, name="side", repository=None):
+        """Return the refusal, or the statuses of a publish and of a fetch from acme."""
+        self.runs += 1
+        response = await self.ci.exchange(repository="olaf/side", jti=str(self.runs))
+        if response.status != 200:
+            return response.value["message"]
+        key = await self.ci.key(repository="olaf/side", jti=f"{self.runs}b")
+        options = {"repository": repository} if repository else {}
+        published = await key.publish(package(name, f"1.1.{self.runs}"), **options)
+        return published.status, (await key.get("/repos/acme/tarballs/core-1.0.0.tar")).status
+
+    async def export(self):
+        return yaml.safe_load((await self.run("export")).out)
+
+    async def apply(self, file, options="", code=0):
+        (self.folder / "hub.yaml").write_text(json.dumps(file))
+        return await self.run(f"apply -f {self.folder}/hub.yaml {options}", code)
+
+
+@pytest.fixture
+async def scene(tmp_path):
+    async with operated(tmp_path / "hub") as node, issuing() as issuer:
+        hub, scene = node.hub, Scene(node, Job(node.hub, issuer), tmp_path)
+        mara, scene.olaf = await hub.user("mara"), await hub.user("olaf")
+        scene.mara, scene.vera = mara, await hub.user("vera")
+        await hub.organization("acme", mara, olaf="write")
+        await mara.publish(package("core"), repository="acme")
+        await scene.olaf.publish(package("side"))
+        await scene.olaf.put("/api/packages/side/owners/vera", {"level": "full"})
+        await operate(hub, issuers.add, "ci", issuer.url, "github")
+        yield scene
+        assert not hub.faults
+        assert not hub.undocumented()
+
+
+def command_in(text):
+    return re.search(r"hexhub (publisher reassign [^`\n]+)", text)[1]
+
+
+async def test_the_output_names_the_owner_and_only_an_administrator_chooses_it(scene):
+    assert "acting for olaf" in (await scene.run(ADD)).out
+    assert "acting for vera" in (await scene.run(f"{ADD} --owner vera")).out
+    assert "mara is not a full owner" in (await scene.run(f"{ADD} --owner mara", 5)).err
+    private = "publisher add acme/core --issuer ci --claim repository=a/b --owner mara"
+    assert "acts for acme" in (await scene.run(private, 5)).err
+    named = await scene.olaf.post("/api/packages/side/publishers", ENTRY | {"owner": "vera"})
+    assert named.status == 403
+    await scene.run("user suspend olaf")
+    assert "acting for vera" in (await scene.run(ADD)).out
+
+
+async def test_the_command_in_the_refusal_restarts_a_publisher_with_its_pins(scene):
+    await scene.add_as_olaf()
+    assert await scene.job() == WORKS
+    await scene.run("user suspend olaf")
+    await scene.run("package add-owner hexpm/side mara")
+    refusal = await scene.job()
+    assert "acts for olaf, who is suspended" in refusal
+    restarted = await scene.run(command_in(refusal))
+    assert (restarted.out.split()[-1], restarted.err) == ("mara", "")
+    assert (await scene.ci.exchange(repository="olaf/side", repository_id="75")).status == 403
+    assert await scene.job() == WORKS
+
+
+@pytest.mark.parametrize(
+    "line", ["package remove-owner hexpm/side olaf", "user suspend olaf", "user delete olaf --yes"]
+)
+async def test_losing_an_owner_names_every_publisher_of_the_package(scene, line):
+    await scene.run(ADD)
+    await scene.run("publisher add side --issuer ci --claim repository=vera/side --owner vera")
+    printed = (await scene.run(line)).err
+    assert printed.count("olaf/side for hexpm/side cannot publish: it acts for olaf") == 1
+    assert printed.count("vera/side for hexpm/side keeps working, because it acts for vera") == 1
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+@pytest.mark.parametrize("role", ["admin", "write"])
+async def test_a_transfer_keeps_only_the_publisher_of_an_administrator(scene, role):
+    await scene.add_as_olaf()
+    await scene.run(f"org member role acme olaf {role}")
+    assert (
+        await scene.olaf.put("/api/packages/side/owners/acme", {"transfer": True})
+    ).status == 204
+    await scene.run("org member role acme olaf admin")
+    row = await scene.row()
+    assert (
+        row["owner"] == row["grantors"]["acme"] == ("org:acme" if role == "admin" else "user:olaf")
+    )
+    assert (await scene.job() == WORKS) == (role == "admin")
+
+
+@pytest.mark.parametrize(("query", "owner"), [("", "user:olaf"), ("?owner=acme", "org:acme")])
+async def test_the_first_release_sets_the_owner(scene, query, owner):
+    assert (await scene.apply({"publishers": {"fresh": [ENTRY]}})).err.count("publisher ") == 0
+    assert (await scene.row("fresh"))["owner"] is None
+    assert (await scene.olaf.post(f"/api/publish{query}", data=package("fresh"))).status == 201
+    assert (await scene.row("fresh"))["owner"] == owner
+    assert await scene.job("fresh") == WORKS
+
+
+async def test_a_grant_is_listed_for_its_grantor_and_a_revocation_outlasts_an_apply(scene):
+    await scene.add_as_olaf()
+    file, running = await scene.export(), await scene.ci.key(repository="olaf/side")
+    assert (await running.get("/repos/acme/tarballs/core-1.0.0.tar")).status == 200
+    grants = json.loads((await scene.run("user access olaf --json")).out)["grants"]
+    (grant,) = (each for each in grants if each["kind"] == "fetch access")
+    await scene.run(grant["command"].removeprefix("hexhub "))
+    assert (await running.get("/repos/acme/tarballs/core-1.0.0.tar")).status == 404
+    printed = (await scene.apply(file)).err
+    assert await scene.job() == CANNOT_FETCH
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+@pytest.mark.parametrize("edit", [{}, {"environment": "release"}], ids=["unchanged", "edited"])
+async def test_an_apply_reports_a_stopped_publisher_and_does_not_restart_it(scene, edit):
+    await scene.add_as_olaf()
+    assert "publisher" not in (await scene.apply({"publishers": {"side": [ENTRY]}})).err
+    await scene.run("user suspend olaf")
+    for options in ("--plan", ""):
+        printed = (await scene.apply({"publishers": {"side": [ENTRY | edit]}}, options)).err
+        assert "acts for olaf, who is suspended" in printed
+        assert "hexhub publisher remove hexpm/side" in printed
+    assert "suspended" in await scene.job()
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+async def test_an_outdated_export_does_not_undo_a_reassignment(scene):
+    await scene.add_as_olaf()
+    file = await scene.export()
+    await scene.run(f"publisher reassign side {(await scene.row())['id']} --owner vera")
+    assert "differs from its entry: it acts for user:vera" in (await scene.apply(file)).err
+    assert (await scene.row())["owner"] == "user:vera"
+
+
+async def test_a_removed_publisher_returns_only_with_named_accounts_that_have_access(scene):
+    await scene.add_as_olaf()
+    (entry,) = (await scene.export())["publishers"]["side"]
+    assert entry == ENTRY | {"owner": "user:olaf", "grantors": {"acme": "user:olaf"}}
+    await scene.run(f"publisher remove side {(await scene.row())['id']}")
+
+    async def check_skipped(given, reason):
+        for options in ("--plan --exit-code", ""):
+            output = await scene.apply({"publishers": {"side": [given]}}, options)
+            assert (output.out, reason in output.err) == ("nothing to change\n", True), output.err
+        assert "no publisher" in await scene.job()
+
+    await check_skipped(ENTRY, "does not name its `owner` and all `grantors`")
+    await check_skipped(entry | {"grantors": {"acme": "user:vera"}}, "vera, who is not a member")
+    await scene.run("user suspend olaf")
+    await check_skipped(entry, "its owner olaf is suspended")
+    others = {"owner": "vera", "grantors": {"acme": "operator"}}
+    await check_skipped(entry | others, "its creator olaf no longer has access")
+    await scene.run("user resume olaf")
+    await scene.apply({"publishers": {"side": [entry]}})
+    assert await scene.job() == WORKS
+    await scene.run("user suspend olaf")
+    assert "suspended" in await scene.job()
+
+
+async def test_identical_publishers_export_as_the_one_that_works(scene):
+    await scene.add_as_olaf()
+    await scene.run("user suspend olaf")
+    await scene.run(ADD)
+    file = await scene.export()
+    assert [each["owner"] for each in file["publishers"]["side"]] == ["user:vera"]
+    assert "publisher" not in (await scene.apply(file)).err
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"owner": "a b"},
+        {"owner": "x" * 600},
+        {"grantors": {"beta": "operator"}},
+        {"grantors": {"acme": "org:beta"}},
+        {"grantors": {"acme": "olaf"}},
+    ],
+)
+async def test_an_invalid_owner_or_grantor_is_refused(scene, fields):
+    refused = await scene.apply({"publishers": {"side": [ENTRY | fields]}}, code=5)
+    assert next(iter(fields)) in refused.err
+
+
+async def test_stored_authority_waits_for_every_member(scene, monkeypatch):
+    def refuse(view, control):
+        raise MemberTooOld(f"Cannot enable {control}")
+
+    monkeypatch.setattr(cluster_version, "is_migrated", lambda view: False)
+    monkeypatch.setattr(cluster_version, "require_migrated", refuse)
+    await scene.apply({"publishers": {"side": [ENTRY]}})
+    where = f"side {(await scene.row())['id']}"
+    other = ENTRY | {"claims": {"repository": "vera/side"}, "owner": "vera"}
+    (scene.folder / "hub.yaml").write_text(json.dumps({"publishers": {"side": [other]}}))
+    for line in (
+        f"{ADD} --owner vera",
+        f"publisher reassign {where}",
+        f"publisher revoke {where} --fetch acme",
+        f"apply -f {scene.folder}/hub.yaml",
+    ):
+        assert "Cannot enable" in (await scene.node(*line.split())).err
+    assert await scene.job() == WORKS
