@@ -32,8 +32,8 @@ async def add_files(hub: Hub, generator: random.Random, count: int) -> None:
         rows = []
         for _ in range(min(BATCH, count - start)):
             size = int(generator.expovariate(1 / MEAN_BYTES)) + 1
-            spooled = hub.files.spool.small(generator.randbytes(size))
-            await hub.storage.put(spooled)
+            async with hub.files.spool.wrap(generator.randbytes(size)) as spooled:
+                await hub.storage.put(spooled)
             path = f"tarballs/p{spooled.checksum.hex()[:12]}-1.0.0.tar"
             rows.append(
                 CachedFile(

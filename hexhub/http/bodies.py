@@ -39,8 +39,6 @@ INLINE_SIZE_MAX = 16 * 1024
 FORM_SIZE_MAX = 1_000_000
 UPLOAD_SIZE_MORE = 4 * 1024 * 1024
 """Bytes read past the limit: many clients see no response until they have sent the whole body."""
-IN_MEMORY_MAX = 256 * 1024
-"""Uploads up to this size stay in memory: most packages are smaller."""
 STALL_S = 10.0
 PROXY_CONTINUE_S = 4.0
 """How long a body may take to begin without this node's `100 Continue`. Traefik waits a second."""
@@ -312,7 +310,7 @@ async def spool_upload(call: Call) -> AsyncIterator[Spooled]:
     try:
         sender = call.actor.name or call.ip
         async with call.hub.files.spool.take(
-            stream(request), size_max + UPLOAD_SIZE_MORE, in_memory=IN_MEMORY_MAX, sender=sender
+            stream(request), size_max + UPLOAD_SIZE_MORE, in_memory=True, sender=sender
         ) as spooled:
             if spooled.size > size_max:
                 raise too_big

@@ -10,7 +10,7 @@ import os
 import shutil
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from pathlib import Path
 
 import structlog
@@ -23,11 +23,18 @@ from hexhub.storage.disk.disk_errors import translate_write_error
 from hexhub.storage.disk.local import CHUNK
 from hexhub.storage.disk.write_check import WriteCheck
 
+IN_MEMORY_MAX = 256 * 1024
+"""The largest body without a file. It must fit one frame to a member, and one request to a bucket."""
 FLUSH_AT = 1 << 20
 UPLOADS_MAX = 128
 """The limit on concurrent uploads. Each may use 1 MB of memory and 20 MB of disk."""
 UPLOADS_PER_SENDER_MAX = 32
 """The limit per sender, so that one slow client cannot block all others."""
+
+
+def is_small(size: int) -> bool:
+    """Whether a body of this size may be stored from memory."""
+    return size <= IN_MEMORY_MAX
 
 
 class Spool:
@@ -44,8 +51,16 @@ class Spool:
 
     def small(self, data: bytes, checksum: bytes | None = None) -> Spooled:
         """Wrap an in-memory body, and reserve a temporary path for it. `checksum` is trusted."""
+        if not is_small(len(data)):
+            raise ValueError(f"a body of {len(data)} bytes needs a file; use Spool.wrap")
         path = self._folder / f"{next(self._names):x}"
         return Spooled(path, len(data), checksum or sha256(data), data)
+
+    def wrap(self, data: bytes) -> AbstractAsyncContextManager[Spooled]:
+        """Like `take`, for a body of any size that is already in memory."""
+        if is_small(len(data)):
+            return nullcontext(self.small(data))
+        return self.take(one_chunk(data), len(data))
 
     @asynccontextmanager
     async def take(
@@ -53,12 +68,12 @@ class Spool:
         chunks: AsyncIterator[bytes],
         size_max: int,
         *,
-        in_memory: int = 0,
+        in_memory: bool = False,
         sender: str | None = None,
     ) -> AsyncIterator[Spooled]:
         """Write a body to a file that is deleted after the block unless it was moved.
 
-        A body of at most `in_memory` bytes is not written before it is stored. Raises TooLarge
+        With `in_memory`, a small body is not written before it is stored. Raises TooLarge
         above `size_max` bytes, StorageFull without room, Unavailable when there are too many
         uploads, in all or from this sender.
         """
@@ -74,7 +89,7 @@ class Spool:
             first = bytearray()
             async for chunk in chunks:
                 first += chunk
-                if len(first) > min(in_memory, size_max):
+                if len(first) > min(IN_MEMORY_MAX if in_memory else 0, size_max):
                     break
             else:
                 yield self.small(bytes(first))
@@ -109,7 +124,7 @@ class Spool:
         checksum: bytes,
         store: Callable[[Spooled], Awaitable[None]],
         *,
-        in_memory: int = 0,
+        in_memory: bool = False,
     ) -> None:
         """Pass a copy of a stored object to `store`. Raises Damaged unless it has `checksum`.
 

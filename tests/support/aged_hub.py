@@ -255,7 +255,7 @@ class History:
         async def chunks() -> AsyncIterator[bytes]:
             yield data
 
-        async with self._hub.files.spool.take(chunks(), len(data), in_memory=len(data)) as spooled:
+        async with self._hub.files.spool.take(chunks(), len(data), in_memory=True) as spooled:
             await self._hub.storage.put(spooled)
 
     async def delete_emails(self) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import AsyncExitStack, nullcontext
 from datetime import datetime
 from functools import partial
 
@@ -34,6 +34,7 @@ from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.caches.unstored import HELD_FOR_S, OpenFile
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose, updating_registry
+from hexhub.storage.spool import is_small
 
 
 class FileStorer:
@@ -232,8 +233,7 @@ class FileStorer:
             try:
                 await open_referenced(self._storage, old.checksum)
             except Damaged:
-                await self._store(fetched.held, fetched.checksum)
-                await self.writer.copy_to_quorum(fetched.held, fetched.checksum)
+                await self._store_import(fetched.held, fetched.checksum)
                 return old, True
             return old, False
         verified = await policy.verify(path, fetched, old)
@@ -241,13 +241,19 @@ class FileStorer:
         self._freshness.validations.discard(path)
         row = self._row_of(path, fetched, min(fetched_at, self._now()), verified)
         row = replace(row, is_transferred=policy.is_transfer, validated_at=row.fetched_at)
-        await self._store(fetched.held, row.checksum)
-        # An offline hub cannot download the file again, so no row may precede its copies.
-        await self.writer.copy_to_quorum(fetched.held, row.checksum)
+        await self._store_import(fetched.held, row.checksum)
         self._index.put(row, old)
         if policy.is_transfer:  # it must not displace the files that clients use
             self._small.discard(row.checksum)
         return row, True
+
+    async def _store_import(self, held: bytes | Spooled, checksum: bytes) -> None:
+        """An offline hub cannot download a file again, so no row may precede its copies."""
+        async with AsyncExitStack() as stack:
+            if isinstance(held, bytes) and not is_small(len(held)):
+                held = await stack.enter_async_context(self._upstream.spool.wrap(held))
+            await self._store(held, checksum)
+            await self.writer.copy_to_quorum(held, checksum)
 
     def stores_body(self, policy: CachePolicy) -> bool:
         """Whether this node stores a file that a member sends, instead of awaiting replication."""

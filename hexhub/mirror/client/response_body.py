@@ -13,11 +13,11 @@ from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.retries import Retryable
 from hexhub.storage import Spooled
-from hexhub.storage.spool import Spool
+from hexhub.storage.spool import Spool, is_small
 
 PIECE = 256 * 1024
 SMALL = 256 * 1024
-"""Bodies up to this many bytes are verified in memory instead of being spooled."""
+"""The size up to which a file is quick to download and to verify."""
 NO_INFO = ResponseInfo()
 
 
@@ -64,12 +64,12 @@ async def receive(
     """Read a body, which is valid until the stack closes. Raises TooLarge and network errors."""
     count = count or (lambda size: None)
     etag, first = response.headers.get("ETag"), bytearray()
-    while not response.content.at_eof() and len(first) <= SMALL:
+    while not response.content.at_eof() and is_small(len(first)):
         first += (piece := await response.content.readany())
         count(len(piece))
         if len(first) > size_max:
             raise TooLarge
-    if len(first) <= SMALL:
+    if is_small(len(first)):
         return Fetched.small(bytes(first), etag, response.content_type, info)
     body = spool.take(_pieces(response, bytes(first), count), size_max)
     return Fetched.large(await stack.enter_async_context(body), etag, info)

@@ -66,7 +66,7 @@ async def copy_object(
     """Pass a verified copy to `store`, and return its size. Raises like `read_verified`."""
 
     async def consume(blob: Blob) -> int:
-        await spool.copy_verified(blob, checksum, store, in_memory=OBJECT_MAX)
+        await spool.copy_verified(blob, checksum, store, in_memory=True)
         return blob.size
 
     # Reading through the cache would evict the objects that clients use.

@@ -20,13 +20,13 @@ from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.telemetry import tracing
 from hexhub.storage import Blob
 from hexhub.storage.disk.disk_errors import is_disk_error, is_unreadable
-from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.local import Damaged, LocalStorage
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.peers import protocol
 from hexhub.storage.peers.local_copies import LocalCopies
 from hexhub.storage.peers.protocol import Get, GetMany, error_text, with_timeout
 from hexhub.storage.peers.stream_pool import StreamPool
+from hexhub.storage.spool import is_small
 
 WRITE_BATCH_BYTES = 2 << 20
 UNREADABLE_MAX = 16 << 20
@@ -134,9 +134,7 @@ class Fetcher:
             return False
         try:
             async with self._copies.claim_copy(self._local, [checksum], blob.size):
-                await self._spool.copy_verified(
-                    blob, checksum, self._local.put, in_memory=OBJECT_MAX
-                )
+                await self._spool.copy_verified(blob, checksum, self._local.put, in_memory=True)
         except Damaged:
             return False
         return True
@@ -228,7 +226,7 @@ class Fetcher:
         for number, checksum in enumerate(checksums, start=1):
             if (size := await protocol.receive_size(reader)) is None:
                 continue
-            if size > OBJECT_MAX:
+            if not is_small(size):
                 async with self._copies.claim_copy(self._local, [checksum], size):
                     pieces = protocol.receive_chunks(reader, size)
                     await self._copies.store_received(checksum, size, pieces, self._local)

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from hexhub.errors import Malformed, NotFound, StorageFull
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.disk_reserve import Purpose, cache_purpose
-from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.local import LocalBlob, LocalStorage
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.peers import protocol
@@ -69,7 +68,7 @@ class LocalCopies:
         self, checksum: bytes, size: int, pieces: AsyncIterator[bytes], destination: LocalStorage
     ) -> None:
         """Store an object from a peer. Raises Malformed unless it matches its checksum."""
-        async with self.spool.take(pieces, size, in_memory=OBJECT_MAX) as spooled:
+        async with self.spool.take(pieces, size, in_memory=True) as spooled:
             if spooled.checksum != checksum:
                 raise Malformed(protocol.MISMATCH)
             await destination.put(spooled)

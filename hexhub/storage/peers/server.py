@@ -105,12 +105,12 @@ class Server:
 
     async def _serve_inline_put(self, offer: Put, writer: FrameWriter) -> None:
         """Store an object that was sent inline."""
-        spooled = self._copies.spool.small(offer.data)
-        if spooled.checksum != offer.checksum or spooled.size != offer.size:
-            raise Malformed(protocol.MISMATCH)
         try:
-            async with self._claim_offer(offer):
-                await self._local.put(spooled)
+            async with self._copies.spool.wrap(offer.data) as spooled:
+                if spooled.checksum != offer.checksum or spooled.size != offer.size:
+                    raise Malformed(protocol.MISMATCH)
+                async with self._claim_offer(offer):
+                    await self._local.put(spooled)
         except StorageFull:
             await with_timeout(writer.write(protocol.FULL))
             return

@@ -17,7 +17,7 @@ async def pieces(body: bytes) -> AsyncIterator[bytes]:
 
 
 async def put(storage: Storage, spool: Spool, body: bytes) -> bytes:
-    async with spool.take(pieces(body), 1 << 30, in_memory=256 * 1024) as spooled:
+    async with spool.take(pieces(body), 1 << 30, in_memory=True) as spooled:
         await storage.put(spooled)
     return hashlib.sha256(body).digest()
 

@@ -60,7 +60,7 @@ def test_only_the_verified_copy_spools_a_stored_object():
     assert found == {"storage/spool.py"}
 
 
-@pytest.mark.parametrize("in_memory", [0, 1000])
+@pytest.mark.parametrize("in_memory", [False, True])
 async def test_a_file_that_was_corrupted_after_its_verification_is_not_copied(tmp_path, in_memory):
     spool, body = Spool(tmp_path / "spool"), b"intact" * 100
     source, target = LocalStorage(tmp_path / "source"), LocalStorage(tmp_path / "target")

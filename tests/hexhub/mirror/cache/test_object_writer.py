@@ -7,6 +7,7 @@ import pytest
 from hexhub.errors import StorageFull
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.object_writer import BATCH_BYTES_MAX, PENDING_BYTES_MAX, ObjectWriter
+from hexhub.storage import spool
 from hexhub.storage.spool import Spool
 from hexhub.timings import Timings
 from tests.support.polling import eventually
@@ -30,7 +31,8 @@ def disk():
 
 
 @pytest.fixture
-async def writer(disk, tmp_path):
+async def writer(disk, tmp_path, monkeypatch):
+    monkeypatch.setattr(spool, "IN_MEMORY_MAX", 1 << 18)  # the writer receives no larger file
     instance = ObjectWriter(disk, Spool(tmp_path), Timings(mirror_store_delay_s=3600))
     yield instance
     await instance.close()
@@ -68,7 +70,7 @@ async def test_a_canceled_caller_does_not_affect_its_batch(writer, disk):
 
 async def test_a_slow_disk_ends_serving_from_memory_and_batches_stay_bounded(writer, disk):
     disk.ready.clear()
-    data = bytes(1 << 19)
+    data = bytes(1 << 18)
     count = PENDING_BYTES_MAX // len(data)
     callers = [store(writer, data) for _ in range(count)]
     await eventually(lambda: not writer.has_room)
