@@ -33,6 +33,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Mirror waiting time", 900, "mirror.installs"),
     ("Freshness headers", 600, "mirror.freshness"),
     ("Uncached files", 600, "mirror.cold_miss --rounds 7"),
+    ("CI stampede", 900, "mirror.stampede"),
     ("Complete mirror", 4800, "mirror.complete"),
     ("Company hub", 900, "mirror.company"),
     ("First installs from a complete mirror", 1800, "mirror.deps_get --complete"),

@@ -97,15 +97,15 @@ class Server:
 
 
 @contextmanager
-def caching_nginx(upstream: str, folder: Path) -> Iterator[Server]:
-    """Run nginx with `proxy_cache`, which verifies nothing."""
+def caching_nginx(upstream: str, folder: Path, options: str = "") -> Iterator[Server]:
+    """Run nginx with `proxy_cache`, which verifies nothing. `options` are further directives."""
     http = (
         f"proxy_cache_path {folder}/cache keys_zone=files:8m use_temp_path=off;"
         f" upstream origin {{ server {upstream.removeprefix('http://')}; keepalive 128; }}"
     )
     directives = (
         "location / { proxy_pass http://origin; proxy_cache files; proxy_cache_valid 1d;"
-        ' proxy_http_version 1.1; proxy_set_header Connection ""; }'
+        f' proxy_http_version 1.1; proxy_set_header Connection ""; {options} }}'
     )
     with nginx.serving(folder, directives, http) as server:
         while len(server.processes()) < 2:  # the master listens before it starts its worker

@@ -36,7 +36,7 @@ worker_processes 1;
 daemon off;
 pid {folder}/nginx.pid;
 error_log {folder}/nginx.log;
-events {{ worker_connections 4096; }}
+events {{ worker_connections 16384; }}
 http {{
   access_log {folder}/access.log combined buffer=64k flush=1s;
   sendfile on;
@@ -44,7 +44,7 @@ http {{
   keepalive_requests 1000000;
   open_file_cache max=1000;
   {http}
-  server {{ listen 127.0.0.1:{port}; default_type application/octet-stream; {server} }}
+  server {{ listen 127.0.0.1:{port} backlog=4096; default_type application/octet-stream; {server} }}
 }}
 """
     )

@@ -1,4 +1,4 @@
-"""Binds listening sockets and shares them with reader processes."""
+"""Binds listening sockets, and accepts their connections."""
 
 from __future__ import annotations
 
@@ -6,28 +6,36 @@ import asyncio
 import ctypes
 import errno
 import socket
+import ssl
 import struct
 import sys
 from contextlib import suppress
 
+from aiohttp.web import Server
+
 from hexhub.errors import CannotStart
-from hexhub.http.server import HttpServer
 
 BACKLOG = 1024
+ACCEPT_BATCH = 256
 ACCEPT_AGAIN_S = 0.5
+HANDSHAKES_S = 0.5
+"""How long a stopping listener waits for the TLS handshakes in progress."""
 SO_ATTACH_FILTER = 26
 DROP_SYN = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, 0xFFFFFFFF))
 """Classic BPF: load the TCP flags, test SYN, drop the segment, or else pass it."""
 
 
-class SharedSite:
-    """Accepts connections on a socket that other processes use too.
+class Listener:
+    """Accepts up to `batch` connections in each iteration of the event loop.
 
-    Accepts one at a time. The event loop's own server would drain the backlog and leave the other
-    processes idle.
+    uvloop's own server accepts one, so a busy node's health check would wait behind the backlog.
     """
 
-    def __init__(self, server: HttpServer, sock: socket.socket) -> None:
+    def __init__(
+        self, server: Server, sock: socket.socket, tls: ssl.SSLContext | None, batch: int
+    ) -> None:
+        self._tls = tls
+        self._batch = batch
         self._server = server
         self._sock = sock
         self._loop = asyncio.get_running_loop()
@@ -35,7 +43,7 @@ class SharedSite:
         self._again: asyncio.TimerHandle | None = None
 
     async def start(self) -> None:
-        """Start accepting connections on the shared socket."""
+        """Start accepting connections."""
         self._sock.setblocking(False)
         self._sock.listen(BACKLOG)
         self._listen()
@@ -46,30 +54,35 @@ class SharedSite:
             self._again.cancel()
         self._loop.remove_reader(self._sock.fileno())
         self._sock.close()
+        if self._joining:
+            await asyncio.wait(self._joining, timeout=HANDSHAKES_S)
+        for task in self._joining:
+            task.cancel()
         await asyncio.gather(*self._joining, return_exceptions=True)
 
     def _listen(self) -> None:
         self._loop.add_reader(self._sock.fileno(), self._accept)
 
     def _accept(self) -> None:
-        try:
-            sock, _ = self._sock.accept()
-        except BlockingIOError:
-            return
-        except OSError:  # no file descriptors are left
-            self._loop.remove_reader(self._sock.fileno())
-            self._again = self._loop.call_later(ACCEPT_AGAIN_S, self._listen)
-            return
-        sock.setblocking(False)
-        join = self._loop.connect_accepted_socket(self._server, sock)
-        task = self._loop.create_task(join)
-        self._joining.add(task)
-        task.add_done_callback(self._joined)
+        for _ in range(self._batch):
+            try:
+                sock = self._sock.accept()[0]
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError:  # no file descriptors are left
+                self._loop.remove_reader(self._sock.fileno())
+                self._again = self._loop.call_later(ACCEPT_AGAIN_S, self._listen)
+                return
+            sock.setblocking(False)
+            join = self._loop.connect_accepted_socket(self._server, sock, ssl=self._tls)
+            task = self._loop.create_task(join)
+            self._joining.add(task)
+            task.add_done_callback(self._joined)
 
     def _joined(self, task: asyncio.Task[object]) -> None:
         self._joining.discard(task)
         if not task.cancelled():
-            task.exception()  # the client has already disconnected
+            task.exception()  # the client has disconnected, or failed its handshake
 
 
 def bind(host: str, port: int) -> socket.socket:

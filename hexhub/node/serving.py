@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 import structlog
-from aiohttp.web import Server, ServerRunner, SockSite, UnixSite
+from aiohttp.web import Server, ServerRunner, UnixSite
 
 from cluster import ClusterError, Node
 from hexhub import __version__
@@ -22,7 +22,7 @@ from hexhub.actions.cluster_membership import cluster_members
 from hexhub.config import Config, check_listening, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.http.dispatch import Dispatcher
-from hexhub.http.listening import BACKLOG, SharedSite, bind, stop_handshakes
+from hexhub.http.listening import ACCEPT_BATCH, Listener, bind, stop_handshakes
 from hexhub.http.readers import supervisor
 from hexhub.http.readers.handoff import ReaderContext
 from hexhub.http.readers.messages import ReaderSettings
@@ -246,7 +246,7 @@ async def _listening(
             await runner.setup()
             stack.push_async_callback(runner.cleanup)
             if server is public:
-                await listen(frontend, runner, server, readers, stack)
+                await listen(frontend, server, readers, stack)
                 continue
             with control_socket.short_path(data_dir, fresh=True) as path:
                 await UnixSite(runner, path).start()
@@ -258,28 +258,21 @@ async def _listening(
 
 async def listen(
     frontend: Frontend,
-    runner: ServerRunner,
     server: Server,
     readers: Readers | None,
     stack: AsyncExitStack,
 ) -> None:
     """Accept connections in this process and the readers until the stack closes."""
-    sock = frontend.sock.dup()
-    site: SockSite | SharedSite
-    if readers is not None and isinstance(server, HttpServer):
-        site = SharedSite(server, sock)
-    else:
-        context = frontend.certificates.context if frontend.certificates else None
-        site = SockSite(runner, sock, backlog=BACKLOG, ssl_context=context)
+    context = frontend.certificates.context if frontend.certificates else None
+    # A batch would leave the readers idle, and they accept the connections of a busy process.
+    site = Listener(server, frontend.sock.dup(), context, ACCEPT_BATCH if readers is None else 1)
     await site.start()
     stack.push_async_callback(_stop_listening, server, site, readers)
     if readers is not None:
         await readers.start()
 
 
-async def _stop_listening(
-    server: Server, site: SockSite | SharedSite, readers: Readers | None = None
-) -> None:
+async def _stop_listening(server: Server, site: Listener, readers: Readers | None = None) -> None:
     """Accept no more connections, and close idle ones after their next response."""
     await site.stop()
     if isinstance(server, HttpServer):

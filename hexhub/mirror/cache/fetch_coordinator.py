@@ -3,7 +3,7 @@
 Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
 is only an optimization: if the member does not respond, the others fetch the file themselves.
 A member that is avoided for the upstream is not selected, and delegates all its own fetches.
-A node waits for an archive for as long as the member reports that its download advances.
+A node waits for as long as the member works through a queue, or reports that an archive advances.
 
 A reply includes a small file's content, which the requester checks against the row's checksum and
 stores. Rows are replicated, and the remaining members copy the content.
@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import math
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar
@@ -139,6 +140,8 @@ class FetchCoordinator:
         self._channels: dict[str, Channel] = {}
         self._old_until: dict[str, float] = {}
         self._replied_at: dict[str, float] = {}
+        self._queues = defaultdict[str, Progress](Progress)
+        """Each advances when its member sends a file that had to wait."""
         self._closed = False
         self._reports = SingleFlight[None]()
         self._reported_at = {True: -math.inf, False: -math.inf}
@@ -214,6 +217,8 @@ class FetchCoordinator:
         return [each.name for each in voters if each.name != self._me]
 
     async def _request(self, member: str, request: FetchRequest) -> ValidatedFile | None:
+        now = asyncio.get_running_loop().time
+        began = now()
         try:
             async with self._limit_time(member, request.path):
                 answer = _answer.decode(await self._send(member, _encode(request)))
@@ -223,30 +228,33 @@ class FetchCoordinator:
             return None
         if answer.missing:
             raise NotFound
+        # A member that cannot reach the upstream still sends its cached files, without a delay.
+        if answer.file is not None and now() - began > self._clock.timings.peer_progress_s:
+            self._queues[member].advance()
         return answer.file
 
     @asynccontextmanager
     async def _limit_time(self, member: str, path: str) -> AsyncIterator[None]:
-        """Raise TimeoutError if a member neither replies nor advances an archive in time."""
-        wait_s = self._clock.timings.peer_fetch_s
-        if (progress := self._handlers.progress_of(path)) is None:
-            async with asyncio.timeout(wait_s):
-                yield
-            return
-        polling = asyncio.create_task(self._poll_progress(member, path, progress))
+        """Raise TimeoutError unless a member replies, or advances its queue or the archive."""
+        wait_s, waiting, polling = self._clock.timings.peer_fetch_s, Progress(), None
+        waiting.follow(self._queues[member])
+        if (archive := self._handlers.progress_of(path)) is not None:
+            polling = asyncio.create_task(self._poll_progress(member, path, archive, waiting))
         try:
-            async with progress.timeout(wait_s, idle_s=wait_s):
+            async with waiting.timeout(wait_s, idle_s=wait_s):
                 yield
         finally:
-            polling.cancel()
+            if polling is not None:
+                polling.cancel()
 
-    async def _poll_progress(self, member: str, path: str, progress: Progress) -> None:
+    async def _poll_progress(self, member: str, path: str, *followers: Progress) -> None:
         while True:
             await asyncio.sleep(self._clock.timings.peer_progress_s)
             query = _encode(FetchRequest("", None, progress_of=path))
             with suppress(*_SEND_ERRORS):
                 if (idle_s := _answer.decode(await self._send(member, query)).idle_s) is not None:
-                    progress.advance(idle_s)
+                    for each in followers:
+                        each.advance(idle_s)
 
     async def _send(self, member: str, request: bytes) -> bytes:
         if self._clock.monotonic() >= self._old_until.get(member, -math.inf):

@@ -36,7 +36,7 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.downloading import Downloader
 from hexhub.mirror.cache.failures import Failures
-from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
+from hexhub.mirror.cache.fetch_coordinator import SERVING_PEER, ValidatedFile
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.local_records import (
     Validation,
@@ -55,7 +55,6 @@ from hexhub.mirror.cache.running_fetches import Fetch, RunningFetches, still_fet
 from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.cache.storing import FileStorer
 from hexhub.mirror.client.progress import Progress
-from hexhub.mirror.client.response_body import SMALL
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
@@ -64,6 +63,7 @@ from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.caches.memory import SmallBlobs
+from hexhub.storage.spool import is_small
 
 T = TypeVar("T")
 FETCHES_MAX = 1000
@@ -294,13 +294,17 @@ class FileCache:
             raise failed.with_traceback(None)
         fetch = self._start_fetch(path, policy, FETCHES_MAX)
         try:
-            return await wait_for(fetch, policy.wait_s, policy.slow_wait_s)
+            return await wait_for(fetch, policy.wait_s, policy.slow_wait_s, self._queue())
         except TimeoutError:
             raise still_fetching() from None
         except HubError:
             if not fetch.is_read_ahead:
                 raise
         return await self._fetch_on_miss(path, policy)  # read-ahead makes only one attempt
+
+    def _queue(self) -> Progress | None:
+        """A member waits while the queue moves, because it would repeat a request that fails."""
+        return self._upstream.queue if SERVING_PEER.get() else None
 
     async def revalidate(
         self,
@@ -319,7 +323,7 @@ class FileCache:
             began = self.now()
             while True:
                 fetch = self._start_fetch(row.path, policy, FETCHES_MAX // 2, peer_max_age)
-                new = await wait_for(fetch, wait_s, slow_wait_s)
+                new = await wait_for(fetch, wait_s, slow_wait_s, self._queue())
                 # A fetch that was already running may have accepted an older copy from a member.
                 if fetch.peer_max_age is None:
                     break
@@ -455,7 +459,7 @@ class FileCache:
             copy = await self.refresh(path, policy, self.now() - newer_than, wait_s)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
-        body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
+        body = self._small.get(copy.row.checksum) if is_small(copy.row.size) else None
         found = ValidatedFile(
             copy.row,
             self.freshness.checked_at(copy.row),

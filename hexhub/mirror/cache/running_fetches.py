@@ -73,10 +73,15 @@ def still_fetching() -> Unreachable:
     return Unreachable("the upstream is slow; the file is still being fetched", 5)
 
 
-async def wait_for(fetch: Fetch, wait_s: float, slow_wait_s: float) -> CachedFile:
-    """Wait for a fetch, until `wait_s` after it began or last advanced. Raises TimeoutError."""
+async def wait_for(
+    fetch: Fetch, wait_s: float, slow_wait_s: float, queue: Progress | None
+) -> CachedFile:
+    """Wait for a fetch, until `wait_s` after it began or last advanced. Raises TimeoutError.
+
+    A file other than an archive advances with the `queue`, if any.
+    """
     left_s = fetch.began + wait_s - asyncio.get_running_loop().time()
-    progress = fetch.progress or Progress()
+    progress = fetch.progress or queue or Progress()
     progress.is_awaited = True
     async with progress.timeout(left_s, idle_s=wait_s, max_s=slow_wait_s) as wait:
         fetch.waits.add(wait)

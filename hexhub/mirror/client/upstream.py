@@ -37,7 +37,7 @@ from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.health.member_health import Watch, unwatched
 from hexhub.mirror.client import hub_wait, refusal_messages, response_info, retries
 from hexhub.mirror.client.circuit import Circuit
-from hexhub.mirror.client.connection_slots import ConnectionSlots, Lane
+from hexhub.mirror.client.connection_slots import ConnectionSlots, Lane, Slot
 from hexhub.mirror.client.latency import Latency
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import SMALL, Fetched, receive
@@ -97,6 +97,10 @@ class KeyRejected(BadUpstreamResponse):
         self.status = status
 
 
+class _TooManyLarge(Exception):
+    """A large archive was abandoned, to leave its connection to the small ones."""
+
+
 class Upstream:
     def __init__(
         self,
@@ -118,7 +122,9 @@ class Upstream:
         """The breaker that health checks and metrics report."""
         self.list_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
         """For `names` and `versions`, so that failing polls cannot stop downloads either."""
-        self._read_ahead_circuit = Circuit(now, single_probe=False)
+        self._read_ahead_circuits = {
+            site: Circuit(now, single_probe=False) for site in get_args(Site)
+        }
         self._read_ahead_resumes_at = 0.0
         self._on_rate_limit = on_rate_limit
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
@@ -138,6 +144,7 @@ class Upstream:
         self.spool = spool
         self._refusals = refusal_messages.RefusalLog(settings.name, clock)
         self._slots = ConnectionSlots(settings.connections)
+        self.queue = self._slots.queue
         self.limits = TimeLimits(lambda: self.settings, clock.timings, on_slow_progress)
         self._client = http_client.Client(
             user_agent=settings.user_agent,
@@ -161,7 +168,7 @@ class Upstream:
     @property
     def last_answer(self) -> datetime | None:
         """When the repository last responded to a client's request, a poll or a background download."""
-        circuits = (self.circuit, self.list_circuit, self._read_ahead_circuit)
+        circuits = (self.circuit, self.list_circuit, self._read_ahead_circuits["repo"])
         return max(filter(None, (each.last_answer for each in circuits)), default=None)
 
     def adjust(self, settings: UpstreamSettings) -> None:
@@ -179,7 +186,7 @@ class Upstream:
             return "the mirror is offline or paused"
         if self._clock.monotonic() < self._read_ahead_resumes_at:
             return "the upstream returned 429 in the last hour"
-        if self.circuit.state != "closed" or self._read_ahead_circuit.state == "open":
+        if self.circuit.state != "closed" or self._read_ahead_circuits["repo"].state == "open":
             return "requests to the upstream fail"
         # The fill may saturate the link, which must not suspend read-ahead either.
         is_busy = self.limits.is_client_slow if self.settings.complete else self.limits.is_link_busy
@@ -188,7 +195,7 @@ class Upstream:
             return "the upstream or its link is slow"
         return None
 
-    def spare_connection(self, lane: Lane, priority: int) -> AbstractAsyncContextManager[None]:
+    def spare_connection(self, lane: Lane, priority: int) -> AbstractAsyncContextManager[Slot]:
         """Hold a background connection. Its fetch starts afterwards, so no client joins a queue."""
         return self._slots.hold(lane, priority)
 
@@ -219,7 +226,7 @@ class Upstream:
 
         A request that is not `urgent` waits while urgent ones need the connections. An archive has
         a `progress`, and outlasts the default timeout for as long as it advances. Read-ahead
-        holds a `spare_connection`, makes one attempt, has its own circuit breaker, and does not
+        holds a `spare_connection`, makes one attempt, has its own circuit breakers, and does not
         affect `is_slow`.
         Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
         """
@@ -232,15 +239,21 @@ class Upstream:
         if etag is not None:
             headers["If-None-Match"] = etag
 
+        lane: Lane = "archive" if progress else "urgent" if urgent else "background"
+
         async def send() -> T | None:
-            lane: Lane = "urgent" if urgent else "background"
-            if progress is not None and not is_read_ahead:
-                lane = await self._archive_lane(site, path, progress)
+            nonlocal lane
+            if progress is not None and not is_read_ahead and self._slots.is_full(lane):
+                progress.follow(self.limits.archives)
             async with AsyncExitStack() as stack:
-                async with nullcontext() if is_read_ahead else self._slots.hold(lane):
-                    fetched = await self._tracked_request(
-                        site, path, stack, size_max, headers, progress, is_read_ahead
-                    )
+                try:
+                    async with nullcontext() if is_read_ahead else self._slots.hold(lane) as slot:
+                        fetched = await self._tracked_request(
+                            site, path, stack, size_max, headers, progress, slot
+                        )
+                except _TooManyLarge:
+                    lane = "large archive"
+                    return await send()
                 if isinstance(fetched, ResponseInfo):
                     result = unchanged(fetched)
                 else:
@@ -250,32 +263,31 @@ class Upstream:
                 self.valid_entries += path.startswith("packages/")
             return result
 
+        if is_read_ahead:
+            return await self._send_once(site, send)
         try:
-            if is_read_ahead:
-                with self._read_ahead_circuit.guard():
-                    return await send()
             return await retries.retry(send, self.settings, self._clock)
         except Retryable as failed:
-            if is_read_ahead:
-                raise self._read_ahead_circuit.give_up("the upstream", failed, 0) from None
             circuit = self._circuit(site, path)
             raise circuit.give_up_on(path, failed, self.settings.retry_delay_s) from None
 
-    async def _archive_lane(self, site: Site, path: str, progress: Progress) -> Lane:
-        """Slow archives can fill their lane for many minutes, so a small one passes them."""
-        if not self._slots.is_full("archive"):
-            return "archive"
-        progress.follow(self.limits.archives)
-        may_request = self.circuits[site].state == "closed"
-        if may_request and self.limits.is_receiving and self._slots.size("small archive"):
-            with suppress(*_REQUEST_ERRORS):
-                async with (
-                    self._slots.hold("small archive"),
-                    self._open("HEAD", site, path) as head,
-                ):
-                    if head.status == 200 and 0 < (head.content_length or 0) <= SMALL:
-                        return "small archive"
-        return "archive"
+    async def _send_once(self, site: Site, send: Callable[[], Awaitable[T]]) -> T:
+        """A firewall may block only one site, so an error names its host."""
+        circuit = self._read_ahead_circuits[site]
+        host = URL(self.settings.urls[site], encoded=True).host_port_subcomponent
+        if circuit.state == "open":
+            raise Unreachable(f"{host} cannot be reached: {circuit.last_error}")
+        try:
+            with circuit.guard():
+                return await send()
+        except Retryable as failed:
+            raise circuit.give_up(str(host), failed, 0) from None
+
+    def _count_large(self, slot: Slot, count: Callable[[int], None], size: int) -> None:
+        """Slow archives can hold their connections for many minutes, so they must not take all."""
+        count(size)
+        if not self._slots.move(slot, "large archive") and self.limits.is_receiving:
+            raise _TooManyLarge
 
     def _open(
         self, method: str, site: Site, path: str, etag: str | None = None
@@ -403,12 +415,14 @@ class Upstream:
         size_max: int,
         headers: dict[str, str],
         progress: Progress | None,
-        is_read_ahead: bool,
+        slot: Slot | None,
     ) -> Fetched | ResponseInfo:
         """Send a request, count its result and report it to the circuit breaker.
 
         Returns the response body, valid until the stack closes, or the properties of a 304.
+        Read-ahead has no `slot`.
         """
+        is_read_ahead = slot is None
 
         async def request() -> Fetched | ResponseInfo:
             with (
@@ -421,7 +435,14 @@ class Upstream:
                     # Once an archive advances, only its failure is suspicious.
                     async with self.limits.apply(site, progress, watching.close) as count:
                         reply = await self._request(
-                            site, path, stack, size_max, traced, count, is_timed=not is_read_ahead
+                            site,
+                            path,
+                            stack,
+                            size_max,
+                            traced,
+                            count,
+                            slot,
+                            is_timed=not is_read_ahead,
                         )
                 except (Retryable, BadUpstreamResponse):
                     suspect()
@@ -467,6 +488,7 @@ class Upstream:
         size_max: int,
         headers: dict[str, str],
         count: Callable[[int], None] | None = None,
+        slot: Slot | None = None,
         *,
         is_timed: bool = True,
     ) -> Fetched | ResponseInfo:
@@ -501,6 +523,8 @@ class Upstream:
                         self.pause_read_ahead()
                         self._on_rate_limit()
                     self._check(response)
+                    if count and slot and not 0 < (response.content_length or 0) <= SMALL:
+                        count = partial(self._count_large, slot, count)
                     return await receive(response, info, self.spool, stack, size_max, count)
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None

@@ -1,11 +1,47 @@
-"""A stopping node's listening socket."""
+"""A node's listening socket: while the node is busy, and while it stops."""
 
+import asyncio
 import socket
+import ssl
 import sys
+from contextlib import ExitStack
 
 import pytest
+import uvloop
 
-from hexhub.http.listening import BACKLOG, bind, stop_handshakes
+from hexhub.http.listening import ACCEPT_BATCH, BACKLOG, Listener, bind, stop_handshakes
+from tests.support.chained_upstream import create_tls_context
+
+
+@pytest.mark.parametrize("has_tls", [False, True])
+def test_a_backlog_is_accepted_in_a_few_iterations_of_the_event_loop(has_tls):
+    class Greeter(asyncio.Protocol):
+        def __init__(self):
+            accepted.append(self)
+
+        def connection_made(self, transport):
+            transport.write(b"hello")
+            transport.close()
+
+    async def run(stack):
+        address = (sock := bind("127.0.0.1", 0)).getsockname()
+        listener = Listener(Greeter, sock, context if has_tls else None, ACCEPT_BATCH)
+        await listener.start()
+        for _ in range(100):
+            stack.enter_context(socket.create_connection(address, timeout=30))
+        for _ in range(5):
+            await asyncio.sleep(0)
+        assert len(accepted) == 100
+        client = ssl.create_default_context(cadata=authority.decode()) if has_tls else None
+        reader, writer = await asyncio.open_connection(*address, ssl=client)
+        assert await reader.read() == b"hello"
+        writer.close()
+        await writer.wait_closed()
+        await listener.stop()  # although the others have not begun their handshakes
+
+    accepted, (authority, context) = [], create_tls_context()
+    with ExitStack() as stack:
+        uvloop.run(run(stack))
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has socket filters")

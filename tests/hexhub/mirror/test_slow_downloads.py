@@ -7,7 +7,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from aiohttp.web import StreamResponse
+from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
@@ -48,7 +48,7 @@ class SlowLink:
         is_slow = (
             request.path.startswith(("/tarballs/", "/docs/")) and request.path not in self.fast
         )
-        if request.method == "HEAD" or not is_slow:
+        if not is_slow:
             await eventually(lambda: not self.is_full)
             return self.upstream.file_response(request, request.path)
         body, response = self.upstream.content(request.path), StreamResponse()
@@ -156,6 +156,28 @@ async def test_a_small_archive_passes_a_queue_of_slow_ones(link, tmp_path):
         assert not any(each.done() for each in running)
         link.is_open = True
         await asyncio.gather(*running)
+
+
+async def test_small_archives_use_every_connection_after_a_slow_one(link, tmp_path):
+    async def respond(request):
+        methods.append(request.method)
+        await gate.acquire()
+        return Response(body=b"small")
+
+    methods, gate = [], asyncio.Semaphore(0)
+    async with client_of(link, tmp_path, connections=8, timeout_s=60) as client:
+        slow = download(client, Progress())
+        await eventually(lambda: client.limits.is_receiving)
+        link.is_open = True
+        await slow
+        link.upstream.outage = respond
+        running = [download(client, Progress(), f"/tarballs/p{n}-1.0.0.tar") for n in range(21)]
+        for started in (7, 14, 21):  # the eighth connection is for registry files
+            await eventually(lambda: len(methods) == started)  # noqa: B023
+            for _ in range(7):
+                gate.release()
+        assert await asyncio.gather(*running) == [b"small"] * 21
+    assert methods == ["GET"] * 21
 
 
 async def test_a_paused_archive_does_not_restart_while_another_one_arrives(link, tmp_path):

@@ -26,6 +26,7 @@ from hexhub.mirror.cache.fetch_coordinator import (
 from hexhub.schema import CachedFile
 from hexhub.timings import Timings
 from tests.support.clock import ManualClock
+from tests.support.loop_time import virtual_loop_time
 from tests.support.polling import eventually
 
 NAMES = ("a", "b", "c")
@@ -173,6 +174,19 @@ async def test_fetches_are_reassigned_from_an_unreachable_member(cluster: Cluste
     for path in PATHS:
         await cluster.members["a"].fetch(path, None)
     assert {name for name, _ in cluster.asked} == {"b"}
+
+
+@pytest.mark.parametrize("is_moving", [True, False])
+async def test_a_member_is_awaited_for_as_long_as_its_queue_moves(cluster, is_moving):
+    cluster.unreachable = {"c"}
+    paths = [path for path in PATHS if await cluster.members["a"].fetch(path, None)]
+    cluster.gates = {path: asyncio.Event() for path in paths[:4]}
+    with virtual_loop_time():
+        running = [asyncio.create_task(cluster.members["a"].fetch(e, None)) for e in paths[:4]]
+        for gate in cluster.gates.values():
+            await asyncio.sleep(cluster.clock.timings.peer_fetch_s * (0.6 if is_moving else 1.1))
+            gate.set()
+        assert list(map(bool, await asyncio.gather(*running))) == [is_moving] * 4
 
 
 async def test_a_failed_delegation_falls_back_to_a_direct_fetch(cluster: Cluster) -> None:

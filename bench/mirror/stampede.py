@@ -1,0 +1,218 @@
+"""Benchmark a burst of CI builds on a cold cache, beside nginx's cache.
+
+    python -m bench.mirror.stampede [--builds 250] [--projects 20] [--delay-ms 100] [--checkout DIR]
+
+All builds start together. Each requests its project's 100 registry files on 32 connections, and
+then 100 tarballs of 20 KB on 8, as Hex 2.6 does. Three nodes with default settings run behind the
+generated HAProxy file. `--checkout` runs the nodes from another checkout, to compare releases.
+
+Needs nginx, haproxy and 17,000 open files, and takes about three minutes. Exits with 1 if a build
+fails on the hub, HAProxy marks a node down, or the upstream receives a second request for a file.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import re
+import resource
+import shutil
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+from urllib.parse import urlsplit
+
+import uvloop
+
+from bench.mirror.cold_miss import caching_nginx
+from bench.mirror.installs import HEX_TIMEOUT_S, Deployment, Project
+from bench.support import tables, upstream_files
+from bench.support.upstream_files import VERSION
+from hexhub.formats.crypto import signing_key
+from tests.support import generated_upstream
+from tests.support.generated_upstream import GeneratedUpstream
+
+PACKAGES = 100
+STAGES = (("/packages/{}", 32), (f"/tarballs/{{}}-{VERSION}.tar", 8))
+"""The paths of a build, with Hex's number of connections for them."""
+ATTEMPTS = 3
+OK = "200"
+
+
+class Connection:
+    """One of Hex's connections. aiohttp's client would use more CPU time than the servers."""
+
+    def __init__(self, url: str, key: str = "") -> None:
+        self._url = urlsplit(url)
+        self._headers = "host: hub\r\nuser-agent: Hex/2.6.0\r\n"
+        self._headers += f"authorization: {key}\r\n" if key else ""
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+
+    def close(self) -> None:
+        """Disconnect. The next request connects again."""
+        if self._streams:
+            self._streams[1].close()
+        self._streams = None
+
+    async def get(self, path: str) -> str:
+        """Return the status, or the failure. Hex retries a closed connection and a Retry-After."""
+        try:
+            async with asyncio.timeout(HEX_TIMEOUT_S):
+                for _ in range(ATTEMPTS):
+                    try:
+                        head = await self._request(path)
+                    except (ConnectionError, EOFError):
+                        self.close()
+                        continue
+                    if not (pause := re.search(rb"retry-after: (\d\d?)\r", head)):
+                        return head[9:12].decode()
+                    await asyncio.sleep(int(pause[1]))
+                return "no attempt left"
+        except TimeoutError:
+            self.close()
+            return "timeout"
+
+    async def _request(self, path: str) -> bytes:
+        self._streams = self._streams or await asyncio.open_connection("127.0.0.1", self._url.port)
+        reader, writer = self._streams
+        writer.write(f"GET {self._url.path}{path} HTTP/1.1\r\n{self._headers}\r\n".encode())
+        head = (await reader.readuntil(b"\r\n\r\n")).lower()
+        length = re.search(rb"content-length: (\d+)", head)
+        await reader.readexactly(int(length[1]) if length else 0)
+        if b"connection: close" in head or not length:
+            self.close()
+        return head
+
+
+async def build(url: str, key: str, project: Project) -> tuple[str, float]:
+    """Return a build's first failure or `OK`, and its seconds."""
+    connections = [Connection(url, key) for _ in range(STAGES[0][1])]
+    failures, began = list[str](), time.monotonic()
+
+    async def fetch(connection: Connection, paths: Iterator[str]) -> None:
+        for path in paths:
+            if not failures and (status := await connection.get(path)) != OK:
+                failures.append(status)
+
+    for pattern, width in STAGES:
+        paths = map(pattern.format, project)
+        await asyncio.gather(*(fetch(each, paths) for each in connections[:width]))
+    for each in connections:
+        each.close()
+    return failures[0] if failures else OK, time.monotonic() - began
+
+
+async def check_health(url: str, seconds: list[float]) -> None:
+    """Time a node's health check on new connections, as HAProxy sends it, until canceled."""
+    while True:
+        connection, began = Connection(url), time.monotonic()
+        try:
+            await connection.get("/health/read")
+        finally:
+            connection.close()
+        seconds.append(time.monotonic() - began)
+        await asyncio.sleep(0.5)
+
+
+@dataclass(frozen=True)
+class Result:
+    failures: Counter[str]
+    seconds: list[float]
+    health_s: list[float]
+    requests: int
+    """The upstream's requests for entries and tarballs."""
+
+    def cells(self, files: int) -> tuple[str, ...]:
+        """Return the row of the table."""
+        causes = ", ".join(f"{count} × {cause}" for cause, count in self.failures.items())
+        return (
+            causes or "0",
+            f"{median(self.seconds):.1f}",
+            f"{max(self.seconds):.1f}",
+            f"{self.requests / files:.3f}",
+            f"{max(self.health_s):.1f}" if self.health_s else "",
+        )
+
+
+async def burst(
+    url: str, key: str, builds: Sequence[Project], nodes: Sequence[str], upstream: GeneratedUpstream
+) -> Result:
+    """Start all builds together, and check the nodes' health meanwhile."""
+    health_s = list[float]()
+    checks = [asyncio.create_task(check_health(each, health_s)) for each in nodes]
+    results = await asyncio.gather(*(build(url, key, each) for each in builds))
+    for each in checks:
+        each.cancel()
+    await asyncio.gather(*checks, return_exceptions=True)
+    requests = Counter[str](upstream.stats()["requests"])
+    return Result(
+        Counter(status for status, _ in results if status != OK),
+        [seconds for _, seconds in results],
+        health_s,
+        requests["packages"] + requests["tarballs"],
+    )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--builds", type=int, default=250)
+    parser.add_argument("--projects", type=int, default=20)
+    parser.add_argument("--delay-ms", type=int, default=100)
+    parser.add_argument("--checkout", type=Path)
+    options = parser.parse_args()
+    if missing := [each for each in ("nginx", "haproxy") if not shutil.which(each)]:
+        sys.exit(f"not installed: {', '.join(missing)}")
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if files_max < (needed := 68 * options.builds):  # HAProxy has two sockets per connection
+        sys.exit(f"the limit of open files is {files_max}; raise it to {needed}")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    projects = [
+        [f"app{app}_dep{number}" for number in range(PACKAGES)]
+        for app in range(min(options.projects, options.builds))
+    ]
+    builds = [projects[number % len(projects)] for number in range(options.builds)]
+    key, count = signing_key.generate(), len(STAGES) * PACKAGES * len(projects)
+    files = upstream_files.build([name for each in projects for name in each], (), key)
+    delay_s = options.delay_ms / 1000
+    with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as name, ExitStack() as stack:
+        folder = Path(name)
+        with (
+            generated_upstream.serving_files(files, delay_s=delay_s) as upstream,
+            caching_nginx(upstream.url, folder / "nginx", "proxy_cache_lock on;") as proxy,
+        ):
+            baseline = uvloop.run(burst(proxy.urls[0], "", builds, (), upstream))
+        (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
+        settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
+        if options.checkout:
+            settings |= {"PYTHONPATH": str(options.checkout.absolute()), "PYTHONSAFEPATH": "1"}
+        upstream = stack.enter_context(generated_upstream.serving_files(files, delay_s=delay_s))
+        hub = Deployment(folder / "hub", 3, upstream, files, settings)
+        stack.callback(hub.stop)
+        hub.start()
+        urls, api_key = [node.url for node in hub.nodes], hub.nodes[0].key()
+        result = uvloop.run(burst(f"{hub.url}/repo", api_key, builds, urls, upstream))
+        log = (folder / "hub/haproxy/log").read_text()
+        down = len(set(re.findall(r"Server \w+/(\w+) is DOWN", log)))
+    head = ("failed builds", "median build, s", "slowest build, s", "upstream requests per file")
+    tables.show(
+        ("server", *head, "slowest health check, s", "nodes marked down"),
+        [
+            ("nginx `proxy_cache`", *baseline.cells(count), ""),
+            (hub.title, *result.cells(count), down),
+        ],
+    )
+    if result.failures or down or result.requests > count:
+        sys.exit(
+            f"missed: {result.failures.total()} failed builds, {down} nodes marked down, "
+            f"{result.requests} upstream requests for {count} files"
+        )
+
+
+if __name__ == "__main__":
+    main()
