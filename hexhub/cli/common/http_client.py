@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -56,9 +58,14 @@ def select_proxy(url: str) -> str | None:
     return None if is_loopback(url) else proxy_for(url)
 
 
-def requested_delay_s(headers: Mapping[str, str]) -> int | None:
-    """Return the wait that the `retry-after` header specifies."""
-    seconds = retry_after.parse(headers.get("retry-after", ""), datetime.now(UTC))  # noqa: TID251
+def requested_delay_s(status: int, headers: Mapping[str, str]) -> int | None:
+    """Return the wait from `retry-after`, or from the header that the Hex API's 429 has instead."""
+    now, reset = datetime.now(UTC), headers.get("x-ratelimit-reset", "")  # noqa: TID251
+    with suppress(ValueError, OverflowError):  # prefer the server's clock
+        now = parsedate_to_datetime(headers.get("date", "")).astimezone(UTC)
+    seconds = retry_after.parse(headers.get("retry-after", ""), now)
+    if seconds is None and status == 429 and reset.isdecimal() and len(reset) == 10:
+        seconds = max(0.0, int(reset) - now.timestamp())
     return None if seconds is None else math.ceil(seconds)
 
 
@@ -95,7 +102,7 @@ async def fetch(
     retries = RATE_LIMIT_RETRIES
     while True:
         async with client.open(method, hub + path, **options) as response:
-            delay_s = requested_delay_s(response.headers) if response.status == 429 else None
+            delay_s = requested_delay_s(429, response.headers) if response.status == 429 else None
             if not retries or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
                 return response.status, response.headers, await read(response, size_max)
         announce_retry(hub, delay_s)

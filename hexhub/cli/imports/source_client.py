@@ -17,8 +17,6 @@ import zlib
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote, urlsplit
@@ -29,7 +27,7 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from yarl import URL
 
-from hexhub.cli.common.http_client import create_client
+from hexhub.cli.common.http_client import create_client, requested_delay_s
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.imports.source import (
     FILE_SIZE_MAX,
@@ -378,7 +376,8 @@ class SourceClient:
         )
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
-            limited, delay_s, redirects = False, None, list[URL]()
+            delay_s: float | None = None
+            limited, redirects = False, list[URL]()
             try:
                 async with self._client.open(
                     "GET",
@@ -400,7 +399,7 @@ class SourceClient:
                         )
                         return status, b""
                     reason = f"HTTP {status} for {urlsplit(url).path}"
-                    limited, delay_s = status == 429, _requested_delay_s(response)
+                    limited, delay_s = status == 429, requested_delay_s(status, response.headers)
             except aiohttp.ClientConnectorCertificateError as error:
                 problem = getattr(error.certificate_error, "verify_message", error)
                 advice = "for a private certificate authority, specify its CA file"
@@ -434,18 +433,6 @@ class SourceClient:
 
 def _unavailable(url: str, reason: str) -> SourceUnavailable:
     return SourceUnavailable(f"the request to {urlsplit(url).netloc} failed: {reason}")
-
-
-def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
-    """Return the wait from Retry-After, or from X-RateLimit-Reset, which hex.pm sends instead."""
-    now = datetime.now(UTC)  # noqa: TID251
-    with suppress(ValueError, OverflowError):  # prefer the server's clock
-        now = parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
-    delay_s = http_client.retry_after_s(response, now)
-    reset = response.headers.get("X-RateLimit-Reset", "")
-    if delay_s is None and response.status == 429 and reset.isdecimal() and len(reset) == 10:
-        return max(0.0, int(reset) - now.timestamp())
-    return delay_s
 
 
 async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped: bool) -> bytes:

@@ -71,7 +71,7 @@ class Connection:
                 self._wait_for_rate_limit(response, may_wait)
 
     def _wait_for_rate_limit(self, response: Response, may_retry: bool) -> None:
-        delay_s = requested_delay_s(response.headers)
+        delay_s = requested_delay_s(429, response.headers)
         if not may_retry or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
             reason = response.failure() if is_json(response) else "too many requests"
             when = f"in {delay_s} s" if delay_s else "later"

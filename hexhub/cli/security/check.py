@@ -18,6 +18,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.cli.framework.targets import URL
 from hexhub.domain.projects.lock_findings import LEVELS
+from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal, json_for_terminal
 from hexhub.runtime.outbound.http_client import NotAllowed, TooLarge
 
@@ -88,7 +89,8 @@ def check(
     access = select_access(options, hub, hex_url=True)
     format = "json" if as_json else format
     url = access.url
-    data = Path(lock).read_bytes()
+    with Path(lock).open("rb") as file:
+        data = file.read(2 * lockfile.SIZE_MAX + 1)  # the hub refuses a file of that size
     query = {"format": format, "file": _source_path(Path(lock))}
     query |= {"fail": fail} if fail != REPORT_ONLY else {}
     query |= {"project": project} if project else {}
@@ -105,7 +107,7 @@ def check(
     text = body.decode("utf-8", "replace")
     incomplete = status in ADVICE and outcome == "incomplete"
     if not (status == 200 or (status == 422 and outcome == "failed") or incomplete):
-        code = ExitCode.UNAVAILABLE if status in (502, 503, 504) else ExitCode.FAILURE
+        code = ExitCode.UNAVAILABLE if status in (429, 502, 503, 504) else ExitCode.FAILURE
         raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
     if status == 200 and outcome is None:  # such as a proxy's sign-in page
         raise Failed(
