@@ -33,6 +33,7 @@ from hexhub.mirror.complete.imported_gaps import ImportedGapFinder
 from hexhub.mirror.complete.imported_mirror import ImportedMirror
 from hexhub.mirror.complete.package_fill import PackageFill
 from hexhub.mirror.eviction import Eviction
+from hexhub.mirror.lag import Lag
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.path_policies import PathPolicies
 from hexhub.mirror.read_ahead.steps import Steps
@@ -132,6 +133,18 @@ def build_mirror(
         expiry,
         eviction,
     )
+    refresher = PackageRefresher(index, cache, files, poller, coordinator, mode, names)
+    lag = Lag(
+        poller,
+        refresher,
+        read_ahead,
+        usage,
+        names,
+        verdicts,
+        detection,
+        index.is_offline,
+        clock.now,
+    )
     finder = GapFinder(index, totals, files, names, verdicts, installers)
     coverage = Coverage(index, files, finder, names, rules, clock.now)
     packages = PackageFill(index, cache, files, poller, verdicts, installers, queue)
@@ -157,7 +170,8 @@ def build_mirror(
         detection=detection,
         names=names,
         poller=poller,
-        refresher=PackageRefresher(index, cache, files, poller, coordinator, mode, names),
+        refresher=refresher,
+        lag=lag,
         releases=releases,
         licenses=licenses,
         verdicts=verdicts,

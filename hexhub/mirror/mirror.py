@@ -43,6 +43,7 @@ from hexhub.mirror.complete.complete_mirror import CompleteMirror
 from hexhub.mirror.complete.imported_mirror import ImportedMirror
 from hexhub.mirror.complete.status import Status
 from hexhub.mirror.eviction import Eviction
+from hexhub.mirror.lag import Lag, LaggingFile
 from hexhub.mirror.path_policies import PathPolicies
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry import key_lists
@@ -94,6 +95,7 @@ class Statistics:
     suspension: str | None
     """Why read-ahead is suspended."""
     lasting_suspension: tuple[datetime, str] | None
+    lagging: list[LaggingFile]
     complete: Status
 
 
@@ -117,6 +119,7 @@ class Mirror:
     names: PrivateNames
     poller: ListPoller
     refresher: PackageRefresher
+    lag: Lag
     releases: ReleaseStatuses
     licenses: UpstreamLicenses
     verdicts: UpstreamVerdicts
@@ -165,6 +168,7 @@ class Mirror:
             has_read_ahead=self._queue.has_read_ahead,
             suspension=self.read_ahead.suspension.reason,
             lasting_suspension=self.read_ahead.suspension.lasting,
+            lagging=self.lag.lasting(),
             complete=self.complete.status(),
         )
 
@@ -325,7 +329,7 @@ class Mirror:
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
         tasks += [self.read_ahead.task(self.refresher.finished), self.read_ahead.toolchains.task()]
-        tasks += [*self.complete.tasks(), self.imported.task()]
+        tasks += [*self.complete.tasks(), self.imported.task(), self.lag.task()]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:

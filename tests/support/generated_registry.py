@@ -21,6 +21,8 @@ FIRST_RELEASE = datetime(2021, 1, 1, tzinfo=UTC)
 REQUIREMENT = "~> 1.0"
 DATA_MAX = 1_000_000
 NOISE = random.Random(0).randbytes(2 * DATA_MAX)
+LARGEST_DATA = (16 << 20) - 16_384
+"""With its archives and metadata, the tarball is just below the 16 MiB that Hex allows."""
 RELEASES_MAX = 1000
 LARGE = "liblarge"
 """Shaped like a large framework: ten advisories affect the older two thirds of its releases."""
@@ -39,6 +41,8 @@ class Release:
     license: str = "MIT"
     advisories: tuple[int, ...] = ()
     revision: int = 0
+    size: int | None = None
+    """Of its data, instead of the size that the name determines."""
 
 
 @lru_cache(1024)
@@ -74,6 +78,8 @@ def _tarball(name, version, release):
     start = (zlib.crc32(f"{name}-{version}".encode()) + release.revision) % DATA_MAX
     files = {path: text.encode() for path, text in texts.items()}
     files["priv/data"] = NOISE[start : start + _data_size(name)]
+    if release.size is not None:
+        files["priv/data"] = random.Random(start).randbytes(release.size)
     contents = gzip.compress(_tar(files), 0, mtime=0)
     terms = {
         "name": f'<<"{name}">>',
@@ -118,7 +124,8 @@ def _toolchain_files():
 class Registry:
     """A `plain` one has no advisory, other license or toolchain. `large` counts `LARGE`'s releases."""
 
-    def __init__(self, key, count, *, plain, large):
+    def __init__(self, key, count, *, plain, large, repository="hexpm"):
+        self._repository = repository
         self._key, self._signed, self._has_rsa = key, {}, True
         self._replaced_at = {}
         self.fixed = {} if plain else _toolchain_files()
@@ -150,13 +157,14 @@ class Registry:
         for path in ("names", "versions", f"packages/{name}"):
             self._signed.pop(path, None)
 
-    def add_release(self, name, needs, timestamp):
+    def add_release(self, name, needs, timestamp, size=None):
         releases = self.releases.setdefault(name, {})
         last = next(reversed(releases), None)
         inherited = releases[last].needs if last else []
         minor, patch = map(int, last.split(".")[1:]) if last else (0, -1)
         version = _version(5 * minor + patch + 1)
-        releases[version] = Release([*inherited, *needs], datetime.fromtimestamp(timestamp, UTC))
+        at = datetime.fromtimestamp(timestamp, UTC)
+        releases[version] = Release([*inherited, *needs], at, size=size)
         self._note_change(name)
         return version
 
@@ -221,18 +229,20 @@ class Registry:
             for number in range(self._count_advisories(name))
         )
         return wire.encode_package(
-            wire.RegistryPackage(name, "hexpm", (*releases,), (*advisories,))
+            wire.RegistryPackage(name, self._repository, (*releases,), (*advisories,))
         )
 
     def _list(self, path):
         packages = sorted(self.releases.items())
         if path == "names":
-            return wire.encode_names("hexpm", (self._names_entry(name) for name, _ in packages))
+            return wire.encode_names(
+                self._repository, (self._names_entry(name) for name, _ in packages)
+            )
         entries = []
         for name, releases in packages:
             affected = (at for at, each in enumerate(releases.values()) if each.advisories)
             entries.append(wire.VersionsEntry(name, (*releases,), with_advisories=(*affected,)))
-        return wire.encode_versions("hexpm", entries)
+        return wire.encode_versions(self._repository, entries)
 
     def _names_entry(self, name):
         dates = [each.at for each in self.releases[name].values()]

@@ -5,6 +5,7 @@
 
 import asyncio
 import json
+import socket
 import subprocess
 import sys
 import tempfile
@@ -55,6 +56,7 @@ class _Server:
         self._configured = asyncio.Event()
         self._requests, self._running, self._held = Counter(), Counter(), Counter()
         self._peak, self._tarballs, self._idle = {}, 0, set()
+        self.builds_host = None
 
     def configure(self, **options):
         self._options |= options
@@ -70,6 +72,9 @@ class _Server:
 
     def add_files(self, files):
         self._registry.fixed |= {path[1:]: body for path, body in files.items()}
+
+    def refuse_builds(self, is_refusing):
+        self.builds_host.refuse(is_refusing)
 
     def disconnect(self):
         while self._idle:
@@ -137,25 +142,55 @@ class _Server:
         self._tarballs += 1
 
 
+class _BuildsHost:
+    """A second host, like builds.hex.pm. Its port stays bound while it refuses connections."""
+
+    def __init__(self, respond, port):
+        self._server = web.Server(respond, access_log=None)
+        self._reserved, self._listener, self._serving = socket.socket(), None, None
+        self._reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        self._reserved.bind(("127.0.0.1", port))
+        self.port = self._reserved.getsockname()[1]
+        self.refuse(False)
+
+    def refuse(self, is_refusing):
+        if self._listener:
+            self._serving.result().close()
+            self._listener = None
+            for connection in self._server.connections:
+                connection.force_close()
+        if not is_refusing:
+            self._listener = socket.create_server(("127.0.0.1", self.port), reuse_port=True)
+            start = asyncio.get_running_loop().create_server(self._server, sock=self._listener)
+            self._serving = asyncio.ensure_future(start)
+
+
 async def _serve(folder, shape):
-    server = web.Server(_Server(folder, shape).respond, access_log=None, handler_cancellation=True)
+    mock = _Server(folder, shape)
+    server = web.Server(mock.respond, access_log=None, handler_cancellation=True)
     saved, loop = folder / "ports", asyncio.get_running_loop()
-    ports = map(int, saved.read_text().split()) if saved.exists() else (0, 0)
+    *ports, builds_port = map(int, saved.read_text().split()) if saved.exists() else (0, 0, 0)
+    mock.builds_host = _BuildsHost(mock.respond, builds_port)
     authority, context = create_tls_context()
     (folder / "ca.pem").write_bytes(authority)
     listeners = [
         await loop.create_server(server, "127.0.0.1", port, ssl=ssl, backlog=1024)
         for port, ssl in zip(ports, (None, context), strict=True)
     ]
-    saved.write_text(" ".join(str(each.sockets[0].getsockname()[1]) for each in listeners))
+    ports = [each.sockets[0].getsockname()[1] for each in listeners]
+    saved.write_text(" ".join(map(str, (*ports, mock.builds_host.port))))
     print(saved.read_text(), flush=True)
     await asyncio.to_thread(sys.stdin.read)  # ends with the parent, even if that is killed
 
 
 class GeneratedUpstream:
-    """Controls a running upstream. Start nodes with `settings`, or `tls_settings` for HTTPS."""
+    """Controls a running upstream. Start nodes with `settings`, or `tls_settings` for HTTPS.
 
-    def __init__(self, folder, port, tls_port):
+    With `UPSTREAM_BUILDS_URL` set to `builds_url`, installers and builds have their own host.
+    """
+
+    def __init__(self, folder, port, tls_port, builds_port):
+        self.builds_url = f"http://127.0.0.1:{builds_port}"
         self.url, self.public_key = f"http://127.0.0.1:{port}", (folder / "public.pem").read_text()
         self.settings = {
             "UPSTREAM_ENABLED": "true",
@@ -186,9 +221,12 @@ class GeneratedUpstream:
         """
         return self._call("configure", **options)
 
-    def publish(self, name, needs=()):
-        """Add a release with these further dependencies, or a package. Return the version."""
-        return self._change("add_release", name, list(needs), int(SYSTEM_CLOCK.timestamp()))
+    def publish(self, name, needs=(), *, size=None):
+        """Add a release with these further dependencies, or a package. Return the version.
+
+        `size` is that of its data, up to `LARGEST_DATA`.
+        """
+        return self._change("add_release", name, list(needs), int(SYSTEM_CLOCK.timestamp()), size)
 
     def replace(self, name, version):
         """Change a release's tarball."""
@@ -209,6 +247,10 @@ class GeneratedUpstream:
     def add_files(self, files):
         """Add or replace files, by their path with a leading slash. A restart discards them."""
         self._call("add_files", files=files)
+
+    def refuse_builds(self, is_refusing=True):
+        """Make `builds_url` refuse connections, or accept them again."""
+        self._call("refuse_builds", is_refusing=is_refusing)
 
     def disconnect(self):
         """With `handshakes`, close the idle connections."""
@@ -232,7 +274,7 @@ class GeneratedUpstream:
 
 
 @contextmanager
-def serving(folder, packages, *, plain=False, large=0):
+def serving(folder, packages, *, plain=False, large=0, repository="hexpm"):
     """Run an upstream on loopback. With an earlier folder, it has the same URL, key and files.
 
     A `plain` one also sends no freshness header. See `Registry` for the options.
@@ -243,7 +285,9 @@ def serving(folder, packages, *, plain=False, large=0):
         key = signing_key.generate()
         (folder / "private.pem").write_bytes(signing_key.private_key_pem(key))
         (folder / "public.pem").write_bytes(signing_key.public_key_pem(key))
-    shape = json.dumps({"count": packages, "plain": plain, "large": large})
+    shape = json.dumps(
+        {"count": packages, "plain": plain, "large": large, "repository": repository}
+    )
     command = [sys.executable, "-m", __name__, str(folder), shape]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(command, cwd=ROOT, **pipes) as process:

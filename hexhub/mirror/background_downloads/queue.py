@@ -9,15 +9,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from datetime import datetime
 from enum import IntEnum, auto
 
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations.cached_files import last_request
-from hexhub.errors import HubError, StorageFull, Unavailable
+from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.mirror.background_downloads.space import Space
-from hexhub.mirror.cache.backoff import Backoff
+from hexhub.mirror.cache.backoff import Backoff, Retry
 from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
@@ -25,9 +24,10 @@ from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.time_limits import Preempted
-from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.runtime.task_runner import describe
 from hexhub.schema import PUBLIC
 
 BUDGET_PERIOD_S = 60.0
@@ -63,10 +63,17 @@ class Postponed(Exception):
 
 
 class RetryLater(Exception):
-    """Read-ahead has failed to cache a file, and does not try again before `until`."""
+    """Read-ahead has failed to cache a file, and does not try again before `retry`."""
 
-    def __init__(self, until: datetime) -> None:
-        self.until = until
+    def __init__(self, retry: Retry) -> None:
+        self.retry = retry
+
+
+def describe_failure(error: HubError, path: str) -> str:
+    """Return why a download failed, without its path."""
+    if isinstance(error, NotFound):
+        return f"the upstream returned {403 if isinstance(error, AccessDenied) else 404}"
+    return describe(error).removeprefix(f"{path}: ")
 
 
 class DownloadQueue:
@@ -202,16 +209,17 @@ class DownloadQueue:
         if priority.is_fill:
             yield
             return
-        if until := self.backoff.waits_until(file := (path, content)):
-            raise RetryLater(until)
+        if retry := self.backoff.pending(file := (path, content)):
+            raise RetryLater(retry)
         try:
             yield
             if policy.is_archive:  # storage can refuse a file after its download
                 await self._index.wait_until_stored(path)
                 if self._index.get_any(path) is None:
                     raise Unavailable(NOT_STORED)
-        except HubError:
-            raise RetryLater(self.backoff.record_failure(file)) from None
+        except HubError as error:
+            reason = describe_failure(error, path)
+            raise RetryLater(self.backoff.record_failure(file, reason)) from None
         self.backoff.clear(file)
 
     async def _fetch(self, path: str, policy: CachePolicy, priority: Priority) -> None:

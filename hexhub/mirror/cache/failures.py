@@ -112,6 +112,14 @@ class Failures:
         found = self.get(path).error
         return found[1] if found is not None and self._now() < found[0] else None
 
+    def describe(self, path: str) -> str:
+        """Return why a revalidation has just failed."""
+        if (error := self.error(path)) is not None:
+            return str(error).removeprefix(f"{path}: ")
+        if self.is_missing(path):
+            return f"the upstream returned {403 if self.get(path).is_denied else 404}"
+        return "the request failed, or was not answered in time"
+
     def clear_error(self, path: str) -> None:
         """Let the next request for a path retry."""
         self.get(path).error = None

@@ -95,7 +95,8 @@ class CompleteMirror:
         await self._queue.space.measure()
         if coverage.is_known:
             stored = coverage.files - coverage.missing.total()
-            self._progress.record(self._now(), stored, coverage.missing[Cause.PENDING])
+            pending = coverage.missing[Cause.PENDING]
+            self._progress.record(self._now(), stored, pending, totals.tarball_files)
             self._bytes = totals.overall.size
             self._mean_size = totals.tarball_bytes // max(1, totals.tarball_files)
 

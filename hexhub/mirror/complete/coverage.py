@@ -231,9 +231,9 @@ class Coverage:
         """Whether any package awaits the fill."""
         return any(self._queues.values())
 
-    def next_package(self) -> str | None:
-        """Return the next package. It stays in the queue until `examine` finds nothing to do."""
-        for queue in self._queues.values():
+    def next_package(self, last: Priority) -> str | None:
+        """Return the next package up to a priority. It stays queued until `examine` finds no work."""
+        for queue in (queue for each, queue in self._queues.items() if each <= last):
             if name := next((each for each in queue if each not in self.running), None):
                 return name
         return None
@@ -248,6 +248,10 @@ class Coverage:
     def failed_packages(self) -> list[str]:
         """Return the names of the packages with a failed file."""
         return sorted(name for name, each in self._incomplete.items() if each.failed)
+
+    def listed_packages(self) -> list[str]:
+        """Return the names of all examined packages, in order."""
+        return sorted(self._listed.keys() - {INSTALLERS})
 
     async def exceptions(
         self, after: str = "", causes: Collection[Cause] = (Cause.FAILED, Cause.EXCLUDED)

@@ -17,22 +17,26 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.complete.coverage import Coverage
 from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, is_installer_list
 from hexhub.mirror.complete.package_fill import Attempts, PackageFill
+from hexhub.mirror.registry.package_refresher import OUTDATED_ENTRY
 from hexhub.mirror.toolchains.installs import Installers
 from hexhub.schema import FillFailure
 
 WORKERS = 24
-"""More than the connections, because each package also waits for its storage write."""
+"""More than the connections, because each package also waits for its storage write.
+
+New releases have as many more, because a turn of the others can take minutes.
+"""
 TURN_FILES = 25
 """A package with many releases takes several turns, so that a new release never waits long."""
 FAILURES_MAX = 100
 """Consecutive new failures of entries or of tarballs, as behind a web filter, pause the fill."""
 FAILURE_PAUSE = timedelta(minutes=10)
 INSTALLERS_EVERY = timedelta(hours=1)
+LISTS_WAIT_S = 1.0
 NO_SPACE = {
     "volume": "the rest of the volume is reserved for the packages in use; enlarge it",
     "quota": "the cache has reached 90% of its quota; raise it",
 }
-OUTDATED_ENTRY = "the entry lacks a release that the upstream lists"
 
 
 class Fill:
@@ -61,7 +65,18 @@ class Fill:
 
     async def run(self) -> None:
         """Download until the queue is empty or a limit applies. Raises ClusterError."""
-        await self._refresh_installers()
+        lists = asyncio.create_task(self._refresh_installers())
+        try:
+            await self._download()
+            # The lists have another host, which must not delay a package if it hangs.
+            while (await asyncio.wait([lists], timeout=LISTS_WAIT_S))[1]:
+                await self._download()
+            lists.result()
+        finally:
+            lists.cancel()
+            await asyncio.gather(lists, return_exceptions=True)
+
+    async def _download(self) -> None:
         is_stopped = await self._publish_stop()
         if self._coverage.is_queued and not (is_stopped or self._queue.fill_obstacle):
             await self._store.barrier()  # the previous member's rows, and no fill without a quorum
@@ -92,8 +107,9 @@ class Fill:
         try:
             while True:
                 coverage.has_work.clear()
-                while len(turns) < WORKERS and not self._is_stopping:
-                    if (name := coverage.next_package()) is None:
+                while len(turns) < 2 * WORKERS and not self._is_stopping:
+                    last = Priority.RETRY if len(turns) < WORKERS else Priority.NEW_RELEASE
+                    if (name := coverage.next_package(last)) is None:
                         break
                     self._running.add(name)
                     turns.add(turn := asyncio.create_task(self._turn(name)))
@@ -120,7 +136,8 @@ class Fill:
             gaps = [gap for gap in gaps if not gap.version or gap.path == found.newest]
         for row in found.unlisted:
             self._index.drop_unrequested(row)
-        width = WORKERS // len(self._running)  # the last, large packages use every connection
+        # The last, large packages use every connection.
+        width = max(1, WORKERS // len(self._running))
         try:
             await self._packages.run(name, gaps[:TURN_FILES], priority, attempts, width)
         except Postponed:

@@ -9,15 +9,14 @@ from datetime import timedelta
 from functools import partial
 from typing import TypeAlias
 
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
+from hexhub.errors import BadUpstreamResponse, HubError, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import entry_path
-from hexhub.mirror.background_downloads.queue import DownloadQueue, Priority
+from hexhub.mirror.background_downloads.queue import DownloadQueue, Priority, describe_failure
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import Verified
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.complete.gaps import INSTALLERS, Gap
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.verified_files import VerifiedFiles
@@ -181,8 +180,6 @@ async def _attempt(attempts: Attempts, path: str, download: Callable[[], Awaitab
     try:
         await download()
         attempts[path] = ""
-    except NotFound as error:
-        attempts[path] = f"the upstream returned {403 if isinstance(error, AccessDenied) else 404}"
     except HubError as error:
-        attempts[path] = describe(error).removeprefix(f"{path}: ")
+        attempts[path] = describe_failure(error, path)
     return not attempts[path]

@@ -91,13 +91,15 @@ class Progress:
     def __init__(self, now: datetime) -> None:
         self._samples: deque[tuple[datetime, int]] = deque()
         self.advanced_at = now
-        """When a file was last stored, or none was pending."""
+        """When a tarball was last stored, or no file was pending. Entries also arrive on request."""
+        self._tarballs = 0
 
-    def record(self, now: datetime, stored: int, pending: int) -> None:
+    def record(self, now: datetime, stored: int, pending: int, tarballs: int) -> None:
         """Add an observation."""
         samples = self._samples
-        if not pending or (samples and stored > samples[-1][1]):
+        if not pending or (samples and tarballs > self._tarballs):
             self.advanced_at = now
+        self._tarballs = tarballs
         if not pending:
             samples.clear()
         samples.append((now, stored))

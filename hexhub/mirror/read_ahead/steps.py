@@ -63,6 +63,8 @@ class Result(msgspec.Struct, kw_only=True):
     dependencies: tuple[Step, ...] = ()
     until: datetime | None = None
     """When to retry a failure, or when the rules may select another release of the same entry."""
+    error: str = ""
+    """Why the download of `tarball` failed, or that of the entry if no tarball was selected."""
 
 
 class Steps:
@@ -109,7 +111,7 @@ class Steps:
                 return Result(outcome=Outcome.POSTPONED)
             result = msgspec.msgpack.decode(reply, type=Result)
         if result.outcome is Outcome.FAILED and result.until is None:  # not by a download
-            result.until = self._queue.backoff.record_failure(step)
+            result.until = self._queue.backoff.record_failure(step).at
         return result
 
     async def run_for_peer(self, request: bytes) -> bytes:
@@ -139,7 +141,8 @@ class Steps:
         except Postponed:
             result.outcome = Outcome.POSTPONED
         except RetryLater as error:
-            result.outcome, result.until = Outcome.FAILED, error.until
+            result.outcome = Outcome.FAILED
+            result.until, result.error = error.retry.at, error.retry.reason
         except HubError:
             result.outcome, result.until = Outcome.FAILED, None
         return result

@@ -54,6 +54,7 @@ class _Finished:
     until: datetime
     is_postponed: bool
     """Such a walk is repeated as soon as the queue can take its files."""
+    failures: dict[str, Result]
 
 
 class ReadAhead:
@@ -203,7 +204,18 @@ class ReadAhead:
                 self._checksums[path] = None
         until = min([*walk.deadlines, self._now() + REPEAT_AFTER])
         paths = tuple(map(sys.intern, selected))
-        self._finished[name] = _Finished(paths, hash((*versions,)), rules, until, walk.is_postponed)
+        if walk.is_postponed and name in self._finished:  # it has not retried them
+            walk.failures = self._finished[name].failures | walk.failures
+        self._finished[name] = _Finished(
+            paths, hash((*versions,)), rules, until, walk.is_postponed, walk.failures
+        )
+
+    def failures(self) -> dict[str, Result]:
+        """Return the files that the walks have failed to cache, unless they also lack the room."""
+        if self._queue.space.lack(is_fill=False, counts_for_quota=True):
+            return {}
+        failed = (each for walk in self._finished.values() for each in walk.failures.items())
+        return {path: result for path, result in failed if self._index.get_any(path) is None}
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""

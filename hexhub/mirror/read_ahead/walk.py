@@ -41,6 +41,8 @@ class Walk:
         """The paths of all selected files, with the checksums of the entries."""
         self.is_postponed = False
         self.deadlines: set[datetime] = set()
+        self.failures: dict[str, Result] = {}
+        """The downloads that failed, by path."""
 
     async def run(self, package: str, requirements: Iterable[str]) -> None:
         """Cache the best release for each requirement, and its dependencies."""
@@ -87,4 +89,6 @@ class Walk:
         self.is_postponed |= result.outcome is Outcome.POSTPONED
         if result.until is not None:
             self.deadlines.add(result.until)
+        if result.error:
+            self.failures[result.tarball or entry_path(step.package)] = result
         return result

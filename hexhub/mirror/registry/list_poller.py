@@ -122,6 +122,12 @@ class ListPoller:
         polled = self._polled
         return polled is not None and timedelta() <= self._now() - polled.as_of < CURRENT_FOR
 
+    def listing(self, name: str) -> int | None:
+        """Identify what the polled lists say about a package; None if they lack it."""
+        if (polled := self._polled) is None or name not in polled.versions:
+            return None
+        return hash((polled.names.get(name), polled.versions.get(name)))
+
     async def confirmation(self, path: str) -> Confirmation | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._index.get(path) if self.is_current else None

@@ -42,6 +42,7 @@ class Due(NamedTuple):
     checked_at: datetime
     path: str
     is_used: bool
+    agreement: Agreement | None
 
 
 class RefreshSchedule:
@@ -115,7 +116,7 @@ class RefreshSchedule:
         if times:
             self._due_at[path] = min(times)[0]
         max_age = min((age for at, age in times if at <= now), default=None)
-        return None if max_age is None else Due(max_age, checked_at, path, used_at is not None)
+        return None if max_age is None else Due(max_age, checked_at, path, bool(used_at), agreement)
 
     def _for_use(
         self,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 from hexhub.formats.text.plurals import pluralize
@@ -101,10 +102,25 @@ def check_git(status: dict[str, Any]) -> Iterator[Finding]:
 
 
 def check_read_ahead(suspension: dict[str, Any]) -> Iterator[Finding]:
-    """Report a suspension that has lasted a day."""
+    """Report a suspension that has lasted a day, and the packages that stay behind the upstream."""
     if since := suspension["since"]:
         message = f"suspended since {since[:16]}: {suspension['reason']}"
         yield Finding("read-ahead", "note", message, "fix that cause; read-ahead then catches up")
+    rows, finding = (
+        suspension.get("lagging", []),
+        partial(Finding, "read-ahead", "note", cause="lag"),
+    )
+    for row in rows[:SHOWN_MAX]:
+        retry = f"at {row['retry_at'][:16]} UTC" if row["retry_at"] else "after the next poll"
+        message = (
+            f"{row['package']} has been behind the upstream since {row['since'][:16]} UTC "
+            f"({row['path']}: {row['reason']}); the next attempt is {retry}"
+        )
+        fix = f"check the upstream and any proxy. To retry now: hexhub mirror add {row['package']}"
+        yield finding(message, fix)
+    if more := len(rows[SHOWN_MAX:]):
+        message = f"{pluralize(more, 'more package is', 'more packages are')} behind the upstream"
+        yield finding(message, "check the upstream and any proxy")
 
 
 def check_complete_mirror(status: dict[str, Any]) -> Iterator[Finding]:

@@ -76,6 +76,11 @@ class MirrorCollector(Collector):
             "1 while read-ahead has been suspended for a day or more.",
             value=float(statistics.lasting_suspension is not None),
         )
+        yield GaugeMetricFamily(
+            "hexhub_mirror_lagging_packages",
+            "Packages in use that have been behind a working upstream for 15 minutes or more.",
+            value=len(statistics.lagging),
+        )
         yield from _collect_complete(statistics.complete)
         yield from _collect_transfer(mirror.imported.status())
 

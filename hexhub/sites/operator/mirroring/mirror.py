@@ -315,12 +315,20 @@ async def list_rejected(hub: Hub) -> object:
 
 
 @routes.get("/mirror/suspension", allow=READ)
-@Spec(scope=Scope.NODE_STATE, returns="{since: time|null, reason: str|null}")
+@Spec(
+    scope=Scope.NODE_STATE,
+    returns="""{since: time|null, reason: str|null,
+    lagging: [{package: str, path: str, since: time, reason: str, retry_at: time|null}]}""",
+)
 async def show_suspension(hub: Hub) -> object:
-    """Report whether read-ahead has been suspended on this node for a day or more."""
-    found = hub.mirror and hub.mirror.statistics().lasting_suspension
-    since, reason = found or (None, None)
-    return {"since": since, "reason": reason}
+    """Report whether read-ahead has been suspended on this node for a day or more.
+
+    `lagging` has the packages in use that this node has failed to update for 15 minutes or more.
+    """
+    found = hub.mirror and hub.mirror.statistics()
+    since, reason = (found and found.lasting_suspension) or (None, None)
+    lagging = list(map(asdict, found.lagging)) if found else []
+    return {"since": since, "reason": reason, "lagging": lagging}
 
 
 @routes.get("/mirror/stats", allow=READ)

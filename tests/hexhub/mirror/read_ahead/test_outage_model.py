@@ -3,6 +3,7 @@
 In an outage, each project that was built in the last 90 days must build and update to the versions
 that the upstream has, and so must a prefetched plugin. Of the manual's gaps, only one can occur
 here: a series that only a client's own cache had. `is_only_in_own_cache` excludes it.
+While the upstream works, no package may be reported as lagging.
 """
 
 import random
@@ -11,6 +12,7 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.mirror.lag import REPORTED_AFTER
 from tests.hexhub.mirror.read_ahead.projects import AGENTS, Project, resolve
 from tests.hexhub.mirror.read_ahead.walks import follow, install, mirror_of, output
 from tests.hexhub.mirror.release_checks import open_world
@@ -85,6 +87,8 @@ class Model:
         await follow(self.world, self.node, **later)
         await mirror_of(self.node).read_ahead.enforce_quota()
         await follow(self.world, self.node, minutes=5)
+        await follow(self.world, self.node, seconds=REPORTED_AFTER.total_seconds())
+        assert mirror_of(self.node).statistics().lagging == []
 
     async def restart(self):
         self.node = await self.world.start("hub", **self.settings)

@@ -43,6 +43,7 @@ async def follow(world, *nodes, **later):
         await mirror_of(node).read_ahead.run()
     for node in nodes:
         await settle(node)
+        await mirror_of(node).lag.update()
 
 
 async def release(world, *nodes, **options):
