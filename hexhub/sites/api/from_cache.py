@@ -9,13 +9,19 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
+
+import msgspec
 
 from hexhub.actions.catalog import cached_metadata, cached_search
 from hexhub.domain.catalog import snippets
-from hexhub.errors import HubError
-from hexhub.formats.packages import tarball
+from hexhub.domain.rules.known_package import KnownPackage
+from hexhub.errors import HubError, Malformed, NotFound
+from hexhub.formats.packages.tar_stream import read_tar
 from hexhub.formats.packages.version import is_stable, sort_key
+from hexhub.formats.repository import resource_path
 from hexhub.formats.repository.registry import RegistryRelease
+from hexhub.formats.terms.erlang_text import parse_config
 from hexhub.hub import Hub
 from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.mirror.mirror import Mirror
@@ -36,6 +42,65 @@ class _Listed:
 
     releases: list[RegistryRelease]
     tarball: CachedFile
+
+
+class _Stored(msgspec.Struct):
+    """The facts of the registry in the upstream's response about a package or a release."""
+
+    version: str = ""
+    retirement: object = None
+    releases: list[_Stored] = []
+    retirements: dict[str, object] = {}
+
+
+async def _known(mirror: Mirror, name: str) -> KnownPackage:
+    with suppress(HubError):
+        if resource_path.parse(resource_path.entry_path(name)):
+            return await mirror.releases.cached_package(name)
+    return KnownPackage(name)
+
+
+async def is_current(
+    mirror: Mirror, name: str, version: str | None, stored: object, at: datetime
+) -> bool:
+    """Whether a response from `at` is newer than the cached entry, and has all of its facts."""
+    known = await _known(mirror, name)
+    if known.entry is None and not known.removed:
+        return True
+    try:
+        found = msgspec.convert(stored, _Stored)
+    except msgspec.ValidationError:
+        return False
+    retired = {each.version: each.version in found.retirements for each in found.releases}
+    retired = {version: bool(found.retirement)} if version else retired
+    ours = (each for each in known.releases.values() if version in (None, each.version))
+    return (
+        (known.as_of is None or (known.as_of < at and not mirror.upstream.settings.offline))
+        and retired.keys().isdisjoint(known.removed)
+        and all(e.version in retired and retired[e.version] >= bool(e.retired) for e in ours)
+    )
+
+
+async def update(
+    hub: Hub, mirror: Mirror, name: str, version: str | None, stored: Object
+) -> Object:
+    """Apply the cached entry to a stored response. Raises NotFound for a removed release."""
+    known = await _known(mirror, name)
+    if version in known.removed or (version and known.entry and version not in known.releases):
+        raise NotFound
+    if not known.releases:
+        return stored
+    if version is not None:
+        retirement = to_release_row(name, known.releases[version], None, hub.now()).retirement
+        return stored | {"retirement": retirement and render.retirement(retirement)}
+    releases = sorted(known.releases.values(), key=lambda e: sort_key(e.version), reverse=True)
+    value = _package(hub, name, releases)
+    return stored | value | {"configs": _configs(name, name, value)}
+
+
+def _configs(name: str, app: str, package: Object) -> object:
+    latest = str(package["latest_stable_version"] or package["latest_version"])
+    return snippets.configs(PUBLIC, name, app, latest)
 
 
 async def _list(mirror: Mirror, name: str, version: str | None = None) -> _Listed | None:
@@ -59,16 +124,19 @@ async def find(hub: Hub, mirror: Mirror, name: str, version: str | None) -> Obje
             return None
         if version is not None:
             return await release(hub, mirror, name, listed.releases[0], listed.tarball)
-        metadata = await _read_metadata(mirror, listed.tarball)
+        metadata: dict[str, object] = {}
+        with suppress(HubError):
+            metadata = await _read_metadata(mirror, listed.tarball)
         links = metadata.get("links")
         value = _package(hub, name, listed.releases)
-        latest = str(value["latest_stable_version"] or value["latest_version"])
         return value | {
-            "configs": snippets.configs(PUBLIC, name, _text(metadata, "app") or name, latest),
+            "configs": _configs(name, _text(metadata, "app") or name, value),
             "meta": {
                 "description": _text(metadata, "description") or "",
                 "licenses": _texts(metadata, "licenses"),
-                "links": {key: url for key, url in links.items() if _is_web_url(url)}
+                "links": {
+                    k: url for k, url in links.items() if isinstance(k, str) and _is_web_url(url)
+                }
                 if isinstance(links, dict)
                 else {},
             },
@@ -79,7 +147,7 @@ async def find(hub: Hub, mirror: Mirror, name: str, version: str | None) -> Obje
 async def release(
     hub: Hub, mirror: Mirror, name: str, listed: RegistryRelease, row: CachedFile
 ) -> Object:
-    """Render a release with the metadata of its tarball. Raises Unavailable, Malformed."""
+    """Render a release with the metadata of its tarball. Raises Unavailable."""
     metadata, shown = (
         await _read_metadata(mirror, row),
         to_release_row(name, listed, None, hub.now()),
@@ -151,8 +219,16 @@ def _package(hub: Hub, name: str, releases: list[RegistryRelease]) -> Object:
 
 
 async def _read_metadata(mirror: Mirror, row: CachedFile) -> dict[str, object]:
-    body = await mirror.verified.read(row)
-    return (await asyncio.to_thread(tarball.read_metadata, body)).metadata
+    return await asyncio.to_thread(_parse_metadata, await mirror.verified.read(row))
+
+
+def _parse_metadata(tarball: bytes) -> dict[str, object]:
+    """Clients accept more than publishing does, so an invalid string only loses its own field."""
+    with suppress(Malformed):
+        for header, data in read_tar([tarball]):
+            if header.name == "metadata.config":
+                return parse_config(b"".join(data))
+    return {}
 
 
 def _text(metadata: dict[str, object], key: str) -> str | None:

@@ -120,7 +120,9 @@ async def _respond(call: Call, mirror: Mirror, name: str, path: str) -> StreamRe
 async def _relay(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
     if not await mirror.names.may_have_package(name):
         raise NotFound
-    return await _stored_response(call, mirror, await mirror.document(name, path))
+    copy = await mirror.document(name, path)
+    found = await _from_cache(call, mirror, name, path) if copy.failed else None
+    return await _stored_response(call, mirror, copy) if found is None else found
 
 
 async def _stored_response(call: Call, mirror: Mirror, copy: CacheResult) -> StreamResponse:
@@ -134,11 +136,24 @@ async def _stored_response(call: Call, mirror: Mirror, copy: CacheResult) -> Str
 
 
 async def _from_cache(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse | None:
+    """The registry outranks a stored response, unless that is newer and hides nothing."""
+    version, stored = call.path.get("version"), None
     if (row := mirror.cached.get(f"api/{path}")) is not None:
         with suppress(Unavailable):
-            copy = CacheResult(row, "stale", mirror.cache.freshness.age(row))
-            return await _stored_response(call, mirror, copy)
-    value = await from_cache.find(call.hub, mirror, name, call.path.get("version"))
+            stored = msgspec.json.decode(await mirror.verified.read(row))
+            freshness = mirror.cache.freshness
+            if await from_cache.is_current(
+                mirror, name, version, stored, freshness.checked_at(row)
+            ):
+                copy = CacheResult(row, "stale", freshness.age(row))
+                return await _stored_response(call, mirror, copy)
+    value = await from_cache.find(call.hub, mirror, name, version)
+    if isinstance(stored, dict):
+        value = (
+            stored | value
+            if value
+            else await from_cache.update(call.hub, mirror, name, version, stored)
+        )
     return None if value is None else _built_response(call, value)
 
 
@@ -194,9 +209,11 @@ async def fill_search_page(
         found = await mirror.search.find(text, pages, per_page, call.parameter("sort"), wait_s)
         if found.packages or not found.unavailable:
             start = offset % per_page
-            return found.packages[start : start + room], {
-                "X-Cache": "STALE"
-            } if found.unavailable else {}
+            listed = found.packages[start : start + room]
+            if not found.unavailable:
+                return listed, {}
+            update = partial(from_cache.update, call.hub, mirror)
+            return [await update(str(e["name"]), None, e) for e in listed], {"X-Cache": "STALE"}
     return await from_cache.search(call.hub, mirror, text, offset, room), {ORIGIN: "cache"}
 
 

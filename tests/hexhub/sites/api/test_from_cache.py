@@ -1,11 +1,18 @@
 """The cache responds whenever the upstream's API cannot."""
 
 import asyncio
+import io
 import json
+import tarfile
+from hashlib import sha256
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 from aiohttp.web import Response
 
+from hexhub.formats.packages import tarball
+from hexhub.formats.packages.tar_stream import read_tar
 from hexhub.sites.api import upstream as upstream_api
 from tests.hexhub.hubs import ERLANG
 from tests.hexhub.mirror.complete.conftest import (
@@ -82,13 +89,77 @@ async def test_a_package_a_release_and_a_search_are_built_and_count_as_no_use(wo
     assert not [row for row in mirror_of(node).index.all() if row.path.startswith("api/")]
 
 
-async def test_a_stored_response_is_preferred(world, node, fail):
-    world.upstream.files[ASH] = json.dumps(theirs := {"name": "ash", "owners": []}).encode()
+async def store(world, node):
+    """Have the hub store the upstream's responses about the current releases."""
+    listed = [{"version": each} for each in world.upstream.releases("ash")]
+    theirs = {"name": "ash", "owners": [], "releases": listed}
+    world.upstream.files[ASH] = json.dumps(theirs).encode()
+    world.upstream.files[RELEASE] = b'{"version": "1.0.0", "retirement": null}'
+    await world.advance(seconds=1)
     assert (await request(node, ASH)).value == theirs
+    assert (await request(node, RELEASE)).status == 200
+    return theirs
+
+
+async def test_a_stored_response_that_hides_nothing_retains_its_fields(world, node, fail):
+    theirs = await store(world, node)
     await world.advance(days=1)
     fail()
-    response = await node.hub.nobody.get(ASH)
-    assert (response.value, response.headers[ORIGIN]) == (theirs, "upstream")
+    value = (await node.hub.nobody.get(ASH)).value
+    assert (sorted(versions(value)), value["owners"]) == (versions(theirs), [])
+
+
+@pytest.mark.parametrize("change", ["release", "retirement", "removal"])
+async def test_a_stored_response_hides_no_later_change(world, node, fail, change):
+    await store(world, node)
+    if change == "release":
+        world.upstream.publish("ash", "3.0.0")
+    elif change == "retirement":
+        world.upstream.retire("ash", "1.0.0")
+        world.upstream.build_lists()
+    else:
+        world.upstream.remove("ash", "1.0.0")
+    await follow(world, node, days=1)
+    await follow(world, node, minutes=10)
+    fail()
+    for _ in range(2):  # the second round finds the cached failures
+        about, release = [await node.hub.nobody.get(path) for path in (ASH, RELEASE)]
+        assert sorted(versions(about.value)) == sorted(world.upstream.releases("ash"))
+        assert list(about.value["retirements"]) == ["1.0.0"] * (change == "retirement")
+        if change == "removal":
+            assert release.status == 404
+        else:
+            assert bool(release.value["retirement"]) == (change == "retirement")
+
+
+async def test_an_earlier_search_hides_no_later_release(world, node):
+    world.upstream.files["/api/packages"] = b'[{"name": "ash", "latest_version": "1.1.0"}]'
+    await request(node, SEARCH)
+    world.upstream.publish("ash", "3.0.0")
+    await follow(world, node, days=1)
+    world.upstream.statuses["/api/packages"] = 503
+    assert [each["latest_version"] for each in (await request(node, SEARCH)).value] == ["3.0.0"]
+
+
+async def test_a_latin_1_string_loses_only_its_field(world, node, fail):
+    files = {each.name: b"".join(data) for each, data in read_tar([package("fir", "1.0.0")])}
+    files["metadata.config"] += b'{<<"contributors">>,[<<"Jos\xe9">>]}.\n'
+    inner = sha256(b"3" + files["metadata.config"] + files["contents.tar.gz"])
+    files["CHECKSUM"] = inner.hexdigest().upper().encode()
+    with tarfile.open(fileobj=(output := io.BytesIO()), mode="w") as archive:
+        for name, data in files.items():
+            (entry := tarfile.TarInfo(name)).size = len(data)
+            archive.addfile(entry, io.BytesIO(data))
+    read = SimpleNamespace(
+        inner_checksum=inner.digest(), outer_checksum=sha256(output.getvalue()).digest()
+    )
+    with patch.object(tarball, "read_metadata", lambda _: read):  # the mock would refuse it too
+        world.upstream.publish("fir", "1.0.0", body=output.getvalue())
+    await follow(world, node)
+    fail()
+    about = (await node.hub.nobody.get("/api/packages/fir")).value
+    assert (versions(about), about["meta"]["licenses"]) == (["1.0.0"], ["Apache-2.0"])
+    assert (await node.hub.nobody.get("/api/packages/fir/releases/1.0.0")).status == 200
 
 
 async def test_an_earlier_search_is_preferred(world, node):
