@@ -44,6 +44,8 @@ class Verdict:
     rule: Rule | None = None
     why: str = "no rule matches"
     until: datetime | None = None
+    is_assumed: bool = False
+    """Whether the license of another release blocks it, because its own has not been read."""
 
 
 ALLOWED = Verdict(False)

@@ -148,6 +148,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
 
     Raises NotFound, Invalid, Malformed and the mirror's errors.
     """
+    pinned = name, (requirement or "").removeprefix("==").strip()
 
     async def load(name: str) -> list[wire.RegistryRelease]:
         if mirror.names.source(name) is PackageSource.HOSTED:
@@ -164,8 +165,12 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
         verdicts = await _verdicts(mirror, known)
         if verdicts.error is not None:
             raise verdicts.error
+        blocked = set(verdicts.blocked)
+        if name == pinned[0] and pinned[1] in blocked and verdicts.blocked[pinned[1]].is_assumed:
+            await mirror.verdicts.require_allowed(known, pinned[1])  # reads its own license
+            blocked.remove(pinned[1])
         releases = known.entry.releases if known.entry else ()
-        return [each for each in releases if each.version not in verdicts.blocked]
+        return [each for each in releases if each.version not in blocked]
 
     return await version_solver.solve(name, requirement, load, mirror.upstream.name)
 

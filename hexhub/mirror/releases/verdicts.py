@@ -33,6 +33,7 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.upstream_licenses import Licenses, UpstreamLicenses
+from hexhub.schema import PUBLIC
 
 OFF_LOOP_RELEASES = 100
 PROVISIONAL_FOR = timedelta(seconds=1)
@@ -196,7 +197,7 @@ class UpstreamVerdicts:
         if download and rules.asks_for_licenses:
             await self._request_license(known, self.stand_in(package).version)
         own: Mapping[str, Licenses] = {}
-        fallback, error, guessed = None, None, frozenset[str]()
+        fallback, error, guessed, read_from = None, None, frozenset[str](), None
         has_licenses = True
         if unknown := _without_licenses(rules, package):
             own = await self._licenses.in_use(known.name, unknown)
@@ -212,16 +213,18 @@ class UpstreamVerdicts:
                 # A slow new release must not hold up the builds of a cached one.
                 patient = other is None and not stored
                 fallback = await self._own(known.name, newest, download, patient=patient)
+                read_from = None if fallback is None else newest.version
             except HubError as failure:
                 error = failure
             if fallback is None and (error is not None or not download):
                 read = await self._licenses.cached(known.name, stored)
-                fallback = next(iter(read.values()), other)
+                read_from, fallback = next(iter(read.items()), (None, other))
                 # Another release's license is a final answer if no retry can do better.
                 if fallback is None or not self._upstream.settings.offline:
                     guessed = frozenset(each.version for each in unknown)
-        source = (known.revision, tuple(own.items()), fallback, self._active.changes)
-        build = partial(self._evaluate, rules, replace(package, licenses=fallback), own)
+        source = (known.revision, tuple(own.items()), fallback, read_from, self._active.changes)
+        assumed = {e.version for e in unknown if fallback is not None and e.version != read_from}
+        build = partial(self._evaluate, rules, replace(package, licenses=fallback), own, assumed)
         key = (known.name, download and rules.asks_for_licenses)
         blocked = await self._memo.get(key, source, self._active.now(), build)
         unchecked = frozenset(each for each in guessed if _is_by_license(blocked.get(each)))
@@ -256,7 +259,11 @@ class UpstreamVerdicts:
             self._index.record_request(tarball_path(name, version))
 
     async def _evaluate(
-        self, rules: RuleSet, package: wire.RegistryPackage, own: Mapping[str, Licenses]
+        self,
+        rules: RuleSet,
+        package: wire.RegistryPackage,
+        own: Mapping[str, Licenses],
+        assumed: Set[str],
     ) -> Blocked:
         now = self._active.now()
 
@@ -268,10 +275,22 @@ class UpstreamVerdicts:
             facts = replace(package, releases=releases)
             if rules.asks_for_advisories:
                 facts = self.with_advisories(facts)
-            return evaluation.blocked(rules, facts, now)
+            blocked = evaluation.blocked(rules, facts, now)
+            for version in assumed:
+                if _is_by_license(blocked.get(version)):
+                    blocked[version] = self._as_assumed(blocked[version], package.name, version)
+            return blocked
 
         is_large = len(package.releases) > OFF_LOOP_RELEASES
         return await self._files.on_thread(evaluate) if is_large else evaluate()
+
+    def _as_assumed(self, verdict: Verdict, name: str, version: str) -> Verdict:
+        option = "" if self._upstream.name == PUBLIC else f" --upstream {self._upstream.name}"
+        why = (
+            f"{verdict.why}; that license is assumed from another release. To check this one, "
+            f"an administrator can run `hexhub mirror add {name}@{version}{option}`"
+        )
+        return replace(verdict, why=why, is_assumed=True)
 
 
 def stored_verdict(

@@ -60,11 +60,16 @@ def remove_blocked(package: wire.RegistryPackage, blocked: Blocked) -> wire.Regi
     if refused and not left:
         newest = refused[-1]
         assert newest.rule is not None
-        raise RefusedByRule(
-            f"every release of {package.name} is blocked, the newest by the rule "
-            f"{cite(newest.rule.id, newest.why)}",
-            newest.rule.kind,
-        )
+        rule = cite(newest.rule.id, newest.why)
+        message = f"every release of {package.name} is blocked, the newest by the rule {rule}"
+        if assumed := [version for version, each in blocked.items() if each.is_assumed]:
+            verdict = blocked[assumed[-1]]
+            assert verdict.rule is not None
+            message = (
+                f"no release of {package.name} is known to be allowed: {assumed[-1]} is omitted "
+                f"by the rule {cite(verdict.rule.id, verdict.why)}"
+            )
+        raise RefusedByRule(message, newest.rule.kind)
     return replace(package, releases=left)
 
 

@@ -60,3 +60,17 @@ async def test_a_stored_release_replaces_an_unavailable_stand_in(world, node, mo
     paths = record_reads(node, monkeypatch)
     assert set(await releases(node.hub.nobody, "/repo/packages/big")) >= set(VERSIONS[:-1])
     assert paths == {"tarballs/big-1.0.7.tar"}
+
+
+async def test_an_assumed_license_is_named_with_the_command_that_checks_it(world, node):
+    world.upstream.publish("fir", "1.0.0")
+    world.upstream.publish("fir", "2.0.0", licenses=["AGPL-3.0"])
+    await follow(world, node)
+    await add_rules(node, "license deny AGPL-*")
+    response = await node.hub.nobody.get("/repo/packages/fir")
+    text = response.headers["x-hex-message"]
+    assert (response.status, "every release" in text, "is assumed" in text) == (403, False, True)
+    assert "`hexhub mirror add fir@1.0.0`" in text
+    assert (await node("mirror", "add", "fir@1.0.0")).code == 0
+    node.hub.clock.advance(2)
+    assert list(await releases(node.hub.nobody, "/repo/packages/fir")) == ["1.0.0"]
