@@ -130,7 +130,8 @@ class MirrorTransfer(Record, kw_only=True):
 
     `name` is its file's name. It has only the changes since the export `base_id`, if any, or since
     one of `base_repeats`, the earlier runs of that export's command. `is_intact` is whether the
-    files outside its batches arrived undamaged; None if no import has reported that.
+    files outside its batches arrived undamaged; None if no import has reported that. With
+    `has_all_files`, it repeats those of its bases.
     """
 
     id: str
@@ -143,6 +144,7 @@ class MirrorTransfer(Record, kw_only=True):
     base_repeats: tuple[str, ...] = ()
     format: int = 3
     is_intact: bool | None = None
+    has_all_files: bool = False
 
 
 @schema.table("absent_files", key=("path",))

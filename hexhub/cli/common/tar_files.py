@@ -10,7 +10,7 @@ import tarfile
 import tempfile
 import zlib
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from lzma import LZMAError
 from pathlib import Path
 from typing import IO, cast
@@ -25,6 +25,13 @@ READ_ERRORS = (tarfile.TarError, EOFError, OSError, zlib.error, LZMAError)
 OTHER_FORMATS = {b"PK\x03\x04": "a ZIP archive", b"\x28\xb5\x2f\xfd": "compressed with zstd"}
 
 
+def _open(path: Path | str) -> tarfile.TarFile:
+    """Try a plain archive first, because the detection of LZMA reads a file of zeros to its end."""
+    with suppress(tarfile.ReadError):
+        return tarfile.open(path, "r:")
+    return tarfile.open(path)
+
+
 @contextmanager
 def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
     """Yield the archive. Raises READ_ERRORS, or Failed if the temporary directory is full."""
@@ -32,7 +39,7 @@ def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
         raise Failed(f"{path} is a pipe: save it as a file first", ExitCode.USAGE)
     with ExitStack() as stack:
         try:
-            archive = stack.enter_context(tarfile.open(path))
+            archive = stack.enter_context(_open(path))
         except tarfile.ReadError:
             if kind := OTHER_FORMATS.get(stack.enter_context(Path(path).open("rb")).read(4)):
                 raise Failed(f"{path} is {kind}: extract it first", ExitCode.USAGE) from None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import io
+import re
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
@@ -25,6 +26,7 @@ from hexhub.clock import SYSTEM_CLOCK
 from hexhub.errors import Malformed
 from hexhub.formats.repository import envelope, registry, transfer_batch
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
+from hexhub.formats.repository.transfer_batch import OTHER_FILES, RANGE
 
 ROUTE = "/mirror/transfer"
 DAMAGED = "it is damaged: transfer the export again"
@@ -58,6 +60,7 @@ class Transfer(msgspec.Struct, kw_only=True):
     format: int = 3
     batches: list[Batch] = []
     exceptions: list[str] = []
+    has_all_files: bool = False
 
 
 class Selection(NamedTuple):
@@ -73,7 +76,8 @@ class CompleteExport:
 
     def __init__(self, options: Options, file: str, status: Row, selection: Selection) -> None:
         self._options, self._resend, since = options, selection.resend, selection.since
-        self.unmatched = set(selection.resend)
+        self.unmatched = set(selection.resend) - {OTHER_FILES}
+        self._ranges = [each.split(RANGE) for each in self._resend if each.count(RANGE) == 1]
         self.lacking: set[str] = set()
         """The listed files that the export has not met yet."""
         self.status = status
@@ -82,6 +86,8 @@ class CompleteExport:
             raise Failed(
                 "this would replace the earlier export; choose another name", ExitCode.USAGE
             )
+        if not Path(file).name.isprintable():
+            raise Failed("the file name has an invisible character; choose another", ExitCode.USAGE)
         base = bundle_index.read(bundle_index.path_of(since)) if since else None
         self._earlier = base.digests if base else set()
         number = selection.format or (base.export_format if base else 3)
@@ -96,18 +102,22 @@ class CompleteExport:
             base_name=base.name if base else None,
             base_repeats=base.repeats if base else [],
             format=number,
+            has_all_files=OTHER_FILES in self._resend,
         )
         self.size = 0
 
     def add(self, path: str, sha256: str) -> bool:
         """Add a file outside the batches to the index, and return whether it has changed."""
         self.index.digests.add(found := digest(path, sha256))
-        return self._is_resent(path.removeprefix(bundle.FILES)) or found not in self._earlier
+        is_resent = self._is_resent(re.sub(f"^({bundle.FILES}|upstreams/[^/]+/)", "", path))
+        return is_resent or self.transfer.has_all_files or found not in self._earlier
 
     def _is_resent(self, path: str) -> bool:
-        if is_resent := bool(self._resend) and transfer_batch.subject_of(path) in self._resend:
-            self.unmatched.discard(transfer_batch.subject_of(path))
-        return is_resent
+        subject = transfer_batch.subject_of(path)
+        names = {RANGE.join(each) for each in self._ranges if each[0] <= subject <= each[1]}
+        names |= self._resend & {subject}
+        self.unmatched -= names
+        return bool(names)
 
     def expect(self, versions: bytes) -> None:
         """Note the files that the exported `versions` lists. The hub has verified it."""
@@ -152,7 +162,7 @@ class CompleteExport:
         # The mirror keeps changing, so the index has the files that arrived, not the listed ones.
         if files := transfer_batch.decode(data):
             for each in files:
-                self.add(each.path, hashlib.sha256(each.body).hexdigest())
+                self.index.digests.add(digest(each.path, hashlib.sha256(each.body).hexdigest()))
                 self.lacking.discard(each.path)
                 self.size += len(each.body)
             name, batches = f"batches/{len(self.transfer.batches)}", self.transfer.batches
@@ -183,7 +193,13 @@ def begin_export(options: Options, file: str, selection: Selection) -> CompleteE
 def begin_import(options: Options, transfer: Transfer) -> int:
     """Return the number of batches that an interrupted run has imported. Raises Failed."""
     body = msgspec.to_builtins(transfer) | {"batches": len(transfer.batches)}
-    for name in ("summary", "base_repeats", "exceptions", *["format"] * (transfer.format == 3)):
+    for name in (
+        "summary",
+        "base_repeats",
+        "exceptions",
+        "has_all_files",
+        *["format"] * (transfer.format == 3),
+    ):
         del body[name]  # 0.10.0 refuses an unknown field
     try:
         return int(options.request("POST", ROUTE, body=body)["imported"])
@@ -203,6 +219,7 @@ def record_manifest(options: Options, transfer: Transfer, *, is_intact: bool) ->
         body: Row = {"id": transfer.id, "base_repeats": transfer.base_repeats}
         body["exceptions"] = paths[start : start + EXCEPTIONS_PER_REQUEST]
         body["is_intact"] = None if start else is_intact
+        body |= {"has_all_files": True} if transfer.has_all_files else {}
         try:
             options.request("POST", f"{ROUTE}/manifest", body=body)
         except Failed as error:
@@ -217,8 +234,9 @@ def import_batches(
     problems, batches = list[Row](), list(enumerate(transfer.batches))
     counts = Counter(had=sum(batch.files for _, batch in batches[:start]))
     for number, batch in progress(batches[start:], len(batches) - start, "Importing packages"):
-        if (data := _read_batch(transfer, batch, read(batch.path))) is None:
-            problems.append(file_result(batch.path, "failed", DAMAGED))
+        if (data := _read_batch(transfer, batch, member := read(batch.path))) is None:
+            why = member if isinstance(member, str) else DAMAGED
+            problems.append(file_result(batch.path, "failed", why))
             counts["failed"] += max(0, batch.files - 1)
             continue
         # `require_tls_import` has checked the option.

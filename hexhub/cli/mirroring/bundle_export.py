@@ -78,8 +78,9 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
     "--resend",
     multiple=True,
     metavar="NAME,...",
-    help="With --since, export all files of these packages again. `installs/` names the Hex and "
-    "rebar3 installers, and `builds/` Elixir and OTP. Repeatable.",
+    help="With --since, export all files of these packages again. FIRST..LAST is a range of names, "
+    "`installs/` names the Hex and rebar3 installers, `builds/` Elixir and OTP, and `files/` "
+    "everything but the public packages. Repeatable.",
 )
 @click.option(
     "--format",

@@ -16,7 +16,12 @@ from hexhub.errors import Malformed
 FILES_MAX = 1000
 USUAL_SIZE = 4 << 20
 """A batch ends with the file that reaches this size."""
-SIZE_MAX = 64 << 20
+SIZE_MAX = 176 << 20
+"""Room for the largest tarball and entry that a hub caches, after a batch of the usual size."""
+OTHER_FILES = "files/"
+"""The name for `--resend` of every file outside the batches."""
+RANGE = ".."
+"""`--resend ash..elm` names those two packages, and all that sort between them."""
 TAR_INDEX = "hexhub-batch.json"
 BLOCK = 512
 NAME_SIZE = 100

@@ -7,10 +7,12 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from hexhub.domain.operations.mirror_transfers import PATH_LENGTH_MAX
-from hexhub.mirror.complete.gaps import Cause, Gap, GapFinder, PackageGaps
+from hexhub.mirror.complete.gaps import INSTALLERS, Cause, Gap, GapFinder, PackageGaps
 from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.toolchains.installs import NEW_LISTS, OLD_LISTS
 from hexhub.schema import AbsentFile, CachedFile
 
+LISTS = [name + ending for name in (*NEW_LISTS, *OLD_LISTS) for ending in ("", ".signed")]
 REASONS = {
     Cause.EXCLUDED: "the exporting hub lacked it",
     Cause.FAILED: "it was evicted or not imported",
@@ -28,6 +30,12 @@ class ImportedGapFinder(GapFinder):
     async def find(self, name: str, versions: ListEntries) -> PackageGaps:
         """Compare a package with the imported `versions`."""
         found = await self._compare(name, versions, with_used=False)
+        if name == INSTALLERS:  # without its list, no installer counts as missing
+            with self._index.store.view() as view:
+                rows = filter(None, (view.get(AbsentFile, INSTALLERS + each) for each in LISTS))
+                paths = [row.path for row in rows if row.was_evicted]
+            lost = [Gap(path) for path in paths if self._index.get_any(path) is None]
+            found.listed, found.gaps = found.listed + len(lost), found.gaps + lost
         found.gaps, found.unlisted = list(map(self._classify, found.gaps)), []
         # An entry is not outdated if it lacks only releases that the exporting hub lacked.
         awaiting = {gap.cause for gap in found.gaps if gap.awaits_entry and gap.version}

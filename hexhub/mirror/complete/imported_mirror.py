@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+from bisect import bisect_left
 from dataclasses import asdict, dataclass, field
 from datetime import datetime, timedelta
+from heapq import nlargest
+from itertools import pairwise
 
 from hexhub.domain.operations import mirror_transfers
 from hexhub.domain.operations.mirror_transfers import TransferState
+from hexhub.formats.repository.transfer_batch import OTHER_FILES, RANGE
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.offline_fill import OfflineFill
 from hexhub.mirror.cache.rejections import LISTS
 from hexhub.mirror.cache.totals import CacheTotals
 from hexhub.mirror.complete.coverage import Coverage
-from hexhub.mirror.complete.gaps import Cause
+from hexhub.mirror.complete.gaps import INSTALLERS, Cause
 from hexhub.mirror.complete.imported_gaps import ImportedGapFinder
 from hexhub.runtime.task_runner import Task
+from hexhub.schema import NamedUpstream
 
 RUN_EVERY_S = 10.0
 WAIT_S = 2.0
@@ -146,12 +151,29 @@ class ImportedMirror:
 
     def _command(self, state: TransferState) -> str:
         """Return an export that has the changes since the last whole transfer, and the gaps."""
-        names, newest = self.coverage.failed_packages(), state.newest
+        names, newest, base = self.coverage.failed_packages(), state.newest, state.base
         words = ["hexhub", "mirror", "export", f"resend-{newest.id[:8]}.tar"]
-        is_too_many = len(names) > RESENT_MAX and not state.missing
+        with self._index.store.view() as view:
+            words += (word for row in view.scan(NamedUpstream) for word in ("--upstream", row.name))
         # A later export with the base's name has overwritten the base's index.
-        later = (*state.missing, newest.name) if state.missing else ()
-        if state.base is None or state.base.name in later or is_too_many:
+        later = state.missing + [newest.name] * (bool(state.missing) and newest != base)
+        if base is None or later.count(base.name) > state.is_base_partial:
             return shlex.join([*words, "--format", str(newest.format)])
-        words += ["--since", f"{state.base.name}.index"]
-        return shlex.join(words + ["--resend", ",".join(names)] * (0 < len(names) <= RESENT_MAX))
+        words += ["--since", f"{base.name}.index"]
+        if len(names) > RESENT_MAX:  # a skipped transfer's packages are exported anyway
+            is_skipped = state.missing and not state.is_base_partial
+            names = [] if is_skipped else as_ranges(names, self.coverage.listed_packages())
+        if state.is_base_partial:
+            words += ["--format", "4"] * (base.format == 3)
+            names += [OTHER_FILES] * (not base.is_intact)
+        return shlex.join(words + ["--resend", ",".join(names)] * bool(names))
+
+
+def as_ranges(names: list[str], listed: list[str]) -> list[str]:
+    """Cover sorted names with few ranges, which have as few of the other `listed` ones as possible."""
+    packages = [each for each in names if each != INSTALLERS]
+    places = [bisect_left(listed, each) for each in packages]
+    distances = ((b - a, at) for at, (a, b) in enumerate(pairwise(places), 1) if b - a > 1)
+    cuts = [0, *sorted(at for _, at in nlargest(RESENT_MAX - 2, distances)), len(packages)]
+    ends = (dict.fromkeys((packages[start], packages[end - 1])) for start, end in pairwise(cuts))
+    return [*map(RANGE.join, ends), *(each for each in names if each == INSTALLERS)]

@@ -36,7 +36,7 @@ ENDINGS = (".zip", ".tar.gz")
 _LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
 _RELEASE = re.compile(
     r"(?:v(?=\d{1,4}\.\d{1,4}\.)|OTP-)"  # `v1.19` is a branch
-    r"(?P<numbers>\d{1,4}(?:\.\d{1,4}){1,5})(?P<pre>-rc\.?\d{1,4})?(?P<otp>-otp-\d{1,4})?"
+    r"(?P<numbers>\d{1,4}(?:\.\d{1,4}){1,5})(?P<pre>-rc\.?\d{1,4})?(?:-otp-(?P<otp>\d{1,4}))?"
 )
 _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024
@@ -148,21 +148,23 @@ def is_list(file: str) -> bool:
 
 
 def _successors(name: str, listed: Iterable[str]) -> set[str]:
-    """Return the highest stable release of each series that contains `name`, for the same OTP.
+    """Return the highest stable release of each series that contains `name`.
 
-    setup-beam selects those for `latest`, `27`, `27.3` and so on.
+    setup-beam selects those for `latest`, `27`, `27.3` and so on. A job may use Elixir's build for
+    an earlier OTP until there is one for its own, so each later OTP has its own successors.
     """
     if (used := _RELEASE.fullmatch(name)) is None:
         return set()
-    series = _numbers(used)
+    series, used_otp = _numbers(used), int(used["otp"] or 0)
     newer = sorted(
-        (numbers, each[0])
+        (numbers, otp, each[0])
         for each in filter(None, map(_RELEASE.fullmatch, listed))
-        if not each["pre"] and each["otp"] == used["otp"] and (numbers := _numbers(each)) >= series
+        if not each["pre"] and bool(each["otp"]) == bool(used["otp"])
+        if (numbers := _numbers(each)) >= series and (otp := int(each["otp"] or 0)) >= used_otp
     )
     highest = {
-        length: each
-        for numbers, each in newer
+        (length, otp): each
+        for numbers, otp, each in newer
         for length in range(len(series) + 1)
         if numbers[:length] == series[:length]
     }

@@ -16,7 +16,7 @@ import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unreachable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.formats.repository.transfer_batch import TransferredFile
@@ -63,8 +63,14 @@ class CacheImport:
         self._lock = asyncio.Lock()
 
     async def policy_of(self, path: str) -> CachePolicy:
-        """Return the cache policy of an imported file. Raises NotFound."""
-        return self._toolchains.policy(path) or await self._cache_policy(path)
+        """Return the cache policy of an imported file. Raises NotFound, BadUpstreamResponse."""
+        try:
+            return self._toolchains.policy(path) or await self._cache_policy(path)
+        except Unreachable:
+            if not self._index.is_offline():
+                raise
+            # Unlike an unavailable hub, this must not stop the import of the other files.
+            raise BadUpstreamResponse(f"{path}: the list with its checksum is missing") from None
 
     async def add_file(
         self, path: str, fetched: Fetched, at: datetime, since: datetime | None = None

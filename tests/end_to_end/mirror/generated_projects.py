@@ -15,10 +15,20 @@ class MixProject:
         self._root = write_project(folder, "app", "0.1.0")
         (folder / "key.pem").write_text(public_key)
         self._mix.run(folder, "hex.repo", "set", "hexpm", "--url", url, "--public-key", "key.pem")
+        self._folder, self._options = folder, {}
         self.lock = self._root / "mix.lock"
 
+    def add_vendor(self, repository, package):
+        """Fetch a package from another repository of the same hub."""
+        options = ("--public-key", "key.pem", "--auth-key", repository.key)
+        self._mix.run(self._folder, "hex.repo", "add", repository.name, repository.url, *options)
+        self._options[package] = f', repo: "{repository.name}"'
+
     def install(self, requirements, *, update=False):
-        deps = ", ".join(f'{{:{name}, "{each}"}}' for name, each in requirements.items())
+        deps = ", ".join(
+            f'{{:{name}, "{each}"{self._options.get(name, "")}}}'
+            for name, each in requirements.items()
+        )
         manifest = self._root / "mix.exs"
         manifest.write_text(re.sub(r"deps: .*", f"deps: [{deps}],", manifest.read_text()))
         for cached in (self._root / "deps", self._mix.hex_home / "packages"):
@@ -32,14 +42,18 @@ class RebarProject:
     """Each command runs in a new directory and home, with the previous lock file."""
 
     def __init__(self, folder, url, public_key):
-        self._folder, self._repository = folder, Repository("hexpm", url, public_key)
+        self._folder, self._repositories = folder, [Repository("hexpm", url, public_key)]
         folder.mkdir()
         self.lock = folder / "rebar.lock"
+
+    def add_vendor(self, repository, package):
+        """rebar3 searches every repository for each package."""
+        self._repositories.append(repository)
 
     def install(self, requirements, *, update=False):
         deps = ", ".join(f'{{{name}, "{each}"}}' for name, each in requirements.items())
         shutil.rmtree(self._folder / "run", ignore_errors=True)
-        project = Rebar3Project(self._folder / "run", f"[{deps}]", [self._repository])
+        project = Rebar3Project(self._folder / "run", f"[{deps}]", self._repositories)
         if self.lock.exists():
             shutil.copy(self.lock, project.directory)
         output = project.run(*(("upgrade", "--all") if update else ("get-deps",)))

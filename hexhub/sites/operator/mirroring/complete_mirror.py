@@ -48,14 +48,13 @@ async def set_enabled(call: Call, *, enabled: bool) -> object:
 async def list_exceptions(call: Call, *, after: Query[str | None]) -> object:
     """List the upstream's files that the complete mirror has failed to cache, or must not request.
 
-    An offline hub with transfers lists the files that it lacks. A gap has the cause `failed`.
+    An offline or paused hub lists every file that it lacks. A transfer's gap has the cause `failed`.
     """
     gaps, limit, mirror = list[Gap](), items_needed(call), require_mirror(call, PUBLIC)
-    async for gap in (
-        mirror.imported.coverage.exceptions(after or "", list(Cause))
-        if await mirror.imported.update()
-        else mirror.complete.coverage.exceptions(after or "")
-    ):
+    coverage = (mirror.imported if await mirror.imported.update() else mirror.complete).coverage
+    is_offline = mirror.upstream.settings.offline
+    causes = [each for each in Cause if each is not Cause.PENDING or is_offline]
+    async for gap in coverage.exceptions(after or "", causes):
         gaps.append(gap)
         if len(gaps) == limit:
             break
@@ -66,7 +65,7 @@ def _serialize(gap: Gap) -> dict[str, object]:
     return {
         "path": gap.path,
         "cause": gap.cause,
-        "reason": gap.reason,
+        "reason": gap.reason or "it is not cached, and the hub is offline or paused",
         "since": gap.failure and gap.failure.since,
         "retry_at": gap.failure and gap.failure.retry_at,
     }

@@ -140,11 +140,18 @@ async def begin_import(
 @routes.post("/mirror/transfer/manifest", allow=WRITE)
 @Spec(idempotent=True, returns="{}", audit=True, may_be_empty=("exceptions", "base_repeats"))
 async def record_manifest(
-    call: Call, *, id: str, exceptions: list[str], base_repeats: list[str], is_intact: bool | None
+    call: Call,
+    *,
+    id: str,
+    exceptions: list[str],
+    base_repeats: list[str],
+    is_intact: bool | None,
+    has_all_files: bool | None,
 ) -> object:
     """Record listed files that a transfer's hub lacked, and the earlier runs of its base's export.
 
-    The last call states whether the files outside the batches arrived undamaged.
+    The last call states whether the files outside the batches arrived undamaged. With
+    `has_all_files`, the transfer also has those of its bases.
     """
     require_mirror(call, PUBLIC)
     is_valid = all(each.isalnum() and len(each) <= 64 for each in (id, *base_repeats))
@@ -154,7 +161,12 @@ async def record_manifest(
     if not is_valid or len(exceptions) + len(base_repeats) > ITEMS_MAX:
         raise Invalid({"id": "the export's description is invalid"})
     await call.hub.store.transact(
-        mirror_transfers.record_manifest, id, exceptions, base_repeats, is_intact
+        mirror_transfers.record_manifest,
+        id,
+        exceptions,
+        base_repeats,
+        is_intact,
+        bool(has_all_files),
     )
     return {}
 

@@ -75,7 +75,7 @@ def duration(length: timedelta) -> str:
 
 def finding_text(text: str) -> Markup:
     """Mark up a finding's commands, and link its references to the manual."""
-    html = re.sub("`([^`]*)`", r"<code>\1</code>", escape(text))
+    html = re.sub("`([^`]*)`", r"<code>\1</code>", str(escape(text)))
     link = r'<a href="/help/manual/\1\2">the manual</a>'
     return Markup(re.sub(r"\bdocs/([\w/-]{1,80})\.md(#[\w-]+)?", link, html))
 

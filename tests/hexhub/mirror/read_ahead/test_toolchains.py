@@ -102,9 +102,9 @@ async def test_a_missing_installer_is_retried_with_a_backoff(world, node):
     await refresh(world, node, "/installs/hex.csv")
     for _ in range(7):
         await follow(world, node, minutes=1)
-    assert world.upstream.requests[f"/{new}"] == 4
+    assert world.upstream.requests[f"/{new}"] == 5
     world.upstream.statuses.clear()
-    await follow(world, node, minutes=1)
+    await follow(world, node, minutes=2)
     assert unrequested(node) == {new}
 
 
@@ -120,12 +120,12 @@ async def test_a_missing_installer_is_retried_with_a_backoff(world, node):
         (
             "builds/elixir",
             "v1.18.3-otp-27.zip",
-            ["v1.18.4-otp-27", "v1.19.0-otp-27"],
+            ["v1.18.4-otp-27", "v1.19.0-otp-27", "v1.18.5-otp-28"],
             [
                 "v1.18-otp-27",
                 "v1.20-otp-27",
                 "v1.18.5",
-                "v1.18.5-otp-28",
+                "v1.18.5-otp-26",
                 "v1.20.0-rc.0-otp-27",
                 "main-otp-27",
             ],
