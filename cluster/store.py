@@ -687,18 +687,6 @@ class Store:
         with suppress(TimeoutError):  # remaining callers get OutcomeUnknown
             await asyncio.wait_for(self._idle.wait(), DEADLINE_SECONDS)
 
-    # Former names, kept for API compatibility.
-    transact_behind = transact_after
-    transact_aside = transact_in_thread
-    current_seconds = lease_seconds
-    raise_words = raise_entry_version
-    current = lease_valid
-    hear = notify_subscribers
-    revoked = wait_for_revocation
-    words = entry_version
-    shown = set_peer_index
-    installed = invalidate_all
-
 
 def _notify(callbacks: list[Callable[[Change], None]], change: Change) -> None:
     for callback in callbacks:

@@ -725,12 +725,6 @@ class Node:
         task.add_done_callback(_log_task_failure)
         self._tasks.append(task)
 
-    # Former names, kept for API compatibility.
-    believes = allows_stale_reads
-    late = stale_members
-    belongs = has_cluster
-    caught_up = wait_until_caught_up
-
 
 def _log_task_failure(task: asyncio.Task[None]) -> None:
     if not task.cancelled() and (error := task.exception()) is not None:

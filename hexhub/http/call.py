@@ -108,6 +108,11 @@ class Call:
         return value.encode("utf-8", "replace").decode()
 
     @property
+    def raw_path(self) -> str:
+        """The path as the client encoded it, without the query."""
+        return self.request.raw_path.partition("?")[0]
+
+    @property
     def holds_nul(self) -> bool:
         """Whether the path or query contains a NUL byte, which no valid name does."""
         values = (*self.path.values(), *self.query, *self.query.values())

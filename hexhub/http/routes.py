@@ -69,18 +69,11 @@ class Route:
     """A further condition on the request; routes of one path are tried in order."""
     group: str = READ
     """The rate limit group; see formats/configuration/rate_limits.py."""
-    alias: str | None = None
-    """A second pattern with the same parameters."""
 
     @property
     def is_admin_api(self) -> bool:
         """False for the same operator route on the control socket."""
         return self.pattern.startswith(ADMIN_API)
-
-    @property
-    def patterns(self) -> tuple[str, ...]:
-        """The pattern, and its alias if it has one."""
-        return (self.pattern, self.alias) if self.alias else (self.pattern,)
 
 
 class Routes:
@@ -154,12 +147,11 @@ class Router:
         self.routes = tuple(routes)
         self._root = _Node()
         for route in self.routes:
-            for pattern in route.patterns:
-                self._insert(route, pattern)
+            self._insert(route)
 
-    def _insert(self, route: Route, pattern: str) -> None:
+    def _insert(self, route: Route) -> None:
         node, names = self._root, []
-        for segment in pattern.split("/"):
+        for segment in route.pattern.split("/"):
             if segment.startswith("{") and segment.endswith("*}"):
                 names.append(segment[1:-2])
                 node.rest.setdefault(route.method, []).append((route, tuple(names)))

@@ -254,7 +254,7 @@ def _use(node: RunningNode, chat: str, folder: Path) -> None:
         "rules cooldown 7d",
         "rules advisory high",
         "rules deny left_pad",
-        "rules licence deny AGPL-*",
+        "rules license deny AGPL-*",
         "retention set acme --keep 20 --keep-days 90",
         "quota set acme --bytes 10G",
         "package reserve acme_*",

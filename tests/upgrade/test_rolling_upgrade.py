@@ -45,7 +45,7 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
                 }
                 assert f"{last.name} 0.1.0" in first.try_command("doctor").text
                 assert f": {last.name} runs 0.1.0." in first.try_command(*new_control).stderr
-                first.command("rules", "licence", "deny", "AGPL-*")  # that member enforces this
+                first.command("rules", "license", "deny", "AGPL-*")  # that member enforces this
 
                 upgrade(last, members)
                 wait_for_migration(members)

@@ -67,7 +67,7 @@ def enable_controls(node: RunningNode) -> None:
         f"issuer add ci {node.url} --kind github",
         "publisher add hexpm/trusted --issuer ci --claim repository=acme/trusted",
         "publisher only hexpm/trusted",
-        "rules licence deny AGPL-*",
+        "rules license deny AGPL-*",
         "retention set acme --keep 20 --only prerelease",
         # No test causes this event, so nothing is ever sent.
         f"hook add {node.url}/hook --event release.retire",

@@ -34,7 +34,7 @@ JOB = {
 }
 CONFIGURATION = (
     "rules deny left_pad",
-    "rules licence deny AGPL-*",
+    "rules license deny AGPL-*",
     "retention set acme --keep 20 --only prerelease",
     "publisher only acme/core",
     "package publishing acme/core --approvals 1",

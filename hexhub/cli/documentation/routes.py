@@ -28,9 +28,8 @@ def _discover_routes() -> list[dict[str, str]]:
     from hexhub.node import app
 
     value = [
-        {"method": route.method, "path": pattern or "/", "permission": route.allow.name}
+        {"method": route.method, "path": route.pattern or "/", "permission": route.allow.name}
         for route in app.router().routes
-        for pattern in route.patterns
     ]
     file = _file()
     try:

@@ -29,7 +29,7 @@ def notice() -> None:
 def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
     """Set the announcement that is sent with API responses."""
     value = options.request("PUT", "/notice", body={"text": text, "level": level})
-    show(value, as_json, f"{_typed_name().title()} set: {value['text']}")
+    show(value, as_json, f"Announcement set: {value['text']}")
 
 
 @notice.command("clear")
@@ -37,7 +37,7 @@ def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
 @click.pass_obj
 def clear(options: Options, as_json: bool) -> None:
     """Remove the announcement."""
-    show(options.request("DELETE", "/notice"), as_json, f"{_typed_name().title()} cleared")
+    show(options.request("DELETE", "/notice"), as_json, "Announcement cleared")
 
 
 @notice.command("show")
@@ -46,12 +46,7 @@ def clear(options: Options, as_json: bool) -> None:
 def show_notice(options: Options, as_json: bool) -> None:
     """Show the current announcement."""
     value = options.request("GET", "/notice")
-    show(value, as_json, value["text"] or f"no {_typed_name()} is set")
-
-
-def _typed_name() -> str:
-    """A script that uses the group's former name may compare the output."""
-    return click.get_current_context().command_path.split()[-2]
+    show(value, as_json, value["text"] or "no announcement is set")
 
 
 COMMANDS = (notice,)

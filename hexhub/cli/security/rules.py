@@ -215,10 +215,6 @@ def licence_allow(options: Options, licence: str, **values: Any) -> None:
     _add(options, kind="licence", value=f"allow {licence}", **values)
 
 
-# The spelling of 0.1.0.
-rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, hidden=True))
-
-
 @rules.command("remove")
 @example("'deny plug < 1.4.0'")
 @click.argument("rule")

@@ -126,7 +126,7 @@ async def _admit(
 
 def _with_trailing_slash(call: Call, path: str) -> str:
     """Restore the trailing slash that the router dropped."""
-    slash = call.request.raw_path.partition("?")[0].endswith("/")
+    slash = call.raw_path.endswith("/")
     return f"{path}/" if path and slash else path
 
 
@@ -143,7 +143,7 @@ async def _release(call: Call, viewer: Viewer, place: DocsTarget) -> tuple[Relea
 async def _file(
     call: Call, viewer: Viewer, place: DocsTarget, token: str | None, release: Release, path: str
 ) -> StreamResponse:
-    raw = call.request.raw_path.partition("?")[0]
+    raw = call.raw_path
     if not path and not raw.endswith("/"):
         return file_responses.redirect(f"{raw}/")
     assert release.docs_checksum is not None

@@ -19,7 +19,7 @@ from hexhub.sites.web.browse import (
     sitemap,
     subscription_urls,
 )
-from hexhub.sites.web.common import assets, former_paths, pages, theme
+from hexhub.sites.web.common import assets, pages, theme
 from hexhub.sites.web.common.browser_sessions import authenticate_session
 from hexhub.sites.web.guides import help, setup
 from hexhub.sites.web.orgs import (
@@ -103,8 +103,8 @@ def routes() -> Iterator[Route]:
         yield from each.contested.under("", when=pages.wants_page)
     yield from sso_forwarding.wrap(sso.routes.under(""))
     for page in PAGES:
-        yield from map(former_paths.with_alias, page.routes.under(""))
-    yield from map(former_paths.with_alias, admin.routes())
+        yield from page.routes.under("")
+    yield from admin.routes()
     yield from passwords.reset_routes.under("")
     yield from notifications.link_routes.under("")
     yield Route(

@@ -142,8 +142,7 @@ def set_up_plain_laptop(hub, page, laptop):
     """Generate a key on the page, run its commands, and add the publish guard to the project."""
     laptop.run(f"HEX_MIRROR={hub.url} mix local.hex --force")
     trust_upstream(hub, laptop)
-    page.goto("/setup#plain-setup")  # the released anchor
-    page.wait_for_url("**/setup/plain*")
+    page.goto("/setup/plain")
     submit(page, "Generate API key", preset="fetch")
     laptop.run(copy(page, "Plain setup, Laptop: Run once"))
     guard = copy(page, "Plain setup, Publish a package: Prevent publishing")

@@ -86,8 +86,7 @@ def _matrix_requests() -> Iterator[MatrixRequest]:
     everything = app.router().routes
     sites = defaultdict(set)
     for route in everything:
-        for pattern in route.patterns:
-            sites[route.method, _shape(pattern)].add(table_of(route)[0])
+        sites[route.method, _shape(route.pattern)].add(table_of(route)[0])
     for route in everything:
         site, name, table = table_of(route)
         again = (site, name) in seen

@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
-from hexhub.sites.web.common import former_paths, pages, paging
+from hexhub.sites.web.common import pages, paging
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, SIGNED_IN, form_pipeline
 
 READ_ACCESS: Access = SIGNED_IN
@@ -106,9 +106,7 @@ async def administration(call: Call, handler: Handler) -> StreamResponse:
             raise NotFound
         return await handler(call)
 
-    return await form_pipeline(
-        call, checked, page_of=lambda call: find_section(former_paths.current_path(call))[0]
-    )
+    return await form_pipeline(call, checked, page_of=lambda call: find_section(call.raw_path)[0])
 
 
 def find_section(path: str) -> tuple[str, str]:

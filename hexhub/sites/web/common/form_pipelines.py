@@ -24,7 +24,6 @@ from hexhub.sites.web.common import (
     enrollment,
     flash,
     form_state,
-    former_paths,
     lockouts,
     pages,
     return_paths,
@@ -70,7 +69,7 @@ def _is_confirmed(call: Call) -> bool:
 
 
 def _page_of_form(call: Call) -> str:
-    path = former_paths.current_path(call)
+    path = call.raw_path
     for pattern, page in PAGES_OF_FORMS:
         if found := pattern.fullmatch(path):
             return found.expand(page)

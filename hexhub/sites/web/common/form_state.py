@@ -13,7 +13,6 @@ import zlib
 from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
-from hexhub.sites.web.common import former_paths
 
 COOKIE = "hexhub-typed"
 MAX_AGE_S = 900
@@ -40,7 +39,7 @@ def save(call: Call, response: StreamResponse) -> None:
         for name, value in call.body.items()
         if isinstance(name, str) and isinstance(value, str) and name not in SECRETS
     }
-    text = json.dumps([former_paths.current_path(call), fields]).encode()
+    text = json.dumps([call.raw_path, fields]).encode()
     packed = base64.urlsafe_b64encode(zlib.compress(text)).decode()
     if len(packed) <= SIZE_MAX:
         response.set_cookie(
@@ -66,7 +65,7 @@ def values_for(call: Call | None, action: str) -> FormValues:
     if call is None:
         return FormValues()
     if call.request.method == "POST":
-        sent = call.body if former_paths.current_path(call) == action else {}
+        sent = call.body if call.raw_path == action else {}
         return FormValues({name: value for name, value in sent.items() if isinstance(value, str)})
     path, fields = _read_cookie(call)
     return FormValues(fields) if path == action else FormValues()

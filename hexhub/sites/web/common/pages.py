@@ -37,7 +37,6 @@ from hexhub.sites.web.common import (
     form_errors,
     form_state,
     formatting,
-    former_paths,
     package_filters,
     return_paths,
     setup_snippets,
@@ -166,7 +165,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
     return {
         "nonce": nonce,
         "theme": theme(call.request) if call else "system",
-        "here": former_paths.current_path(call) if call else "/",
+        "here": call.raw_path if call else "/",
         "location": call.request.raw_path if call else "/",
         "sign_in_url": return_paths.sign_in_url(call),
         "site": call.hub.branding if call else Branding(),

@@ -38,4 +38,4 @@ def page_of(call: Call, total: int, link: str = "") -> tuple[slice, dict[str, An
 def base_url(call: Call) -> str:
     """Return the request's path and query string without the `page` parameter."""
     parameters = {name: value for name, value in call.query.items() if name != "page"}
-    return call.request.raw_path.partition("?")[0] + "?" + urlencode(parameters)
+    return call.raw_path + "?" + urlencode(parameters)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from aiohttp.web import Response, StreamResponse
-from yarl import URL
 
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -11,10 +10,18 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.guides import hub_snippets, manual, manual_search, reference
-from hexhub.sites.web.guides.manual_urls import GUIDES, MOVED_PAGES
 
 routes = Routes(pages.web)
 
+GUIDES = {
+    "start": "developers",
+    "publishing": "publishing",
+    "private": "organizations",
+    "mirror": "mirror",
+    "docs": "hosted-docs",
+    "api": "reference/api",
+}
+"""The page that `/help/NAME` serves."""
 API_PAGE = "reference/api"
 """The page that ends with the generated endpoint reference."""
 PRIVATE_PAGE = "organizations"
@@ -42,9 +49,6 @@ async def index(call: Call) -> StreamResponse:
 async def show_topic(call: Call) -> StreamResponse:
     """Serve a manual page, or an image or another file of the manual."""
     name = call.path["topic"].removesuffix(".md") or manual.INDEX_PAGE
-    if name in MOVED_PAGES:
-        target = URL(f"/help/manual/{MOVED_PAGES[name]}").with_query(call.request.query)
-        return pages.redirect(str(target), status=301)
     if download := await manual.download(name):
         content_type, body = download
         return Response(body=body, headers=FILE_HEADERS | {"Content-Type": content_type})

@@ -18,7 +18,6 @@ from urllib.parse import urlsplit
 from markupsafe import Markup
 
 from hexhub.services.search.sources import Item
-from hexhub.sites.web.guides.manual_urls import moved_sections
 
 if TYPE_CHECKING:
     from markdown_it.token import Token
@@ -57,7 +56,7 @@ class Page:
 
     `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
     pairs. `code_spans` has each section's inline code by its URL, and `passages` its possible
-    excerpts. `moved` has the URL for each former anchor.
+    excerpts.
     """
 
     title: str
@@ -66,7 +65,6 @@ class Page:
     sections: list[Item]
     code_spans: dict[str, list[str]]
     passages: dict[str, list[str]]
-    moved: dict[str, str]
 
 
 async def page(name: str) -> Page | None:
@@ -130,8 +128,7 @@ def _render(name: str) -> Page:
     parts: list[Markup | SnippetBlock] = [first]
     for block, text in zip(blocks, rest, strict=True):
         parts += block, text
-    moved = {old: _url(new, "") for old, new in moved_sections().get(name, {}).items()}
-    return Page(title, parts, contents, sections, code_spans, passages, moved)
+    return Page(title, parts, contents, sections, code_spans, passages)
 
 
 def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:

@@ -26,12 +26,6 @@ if (location.pathname === "/login" && location.hash) {
   }
 }
 
-// For the same reason, the browser follows a section that has moved.
-if (/^\/(help\/|setup)/.test(location.pathname)) {
-  const section = document.getElementById(location.hash.slice(1));
-  if (section?.matches(".moved")) location.replace(section.querySelector("a").href);
-}
-
 // Commands wrap in a sidebar. An element for each one lets CSS indent its continuation lines.
 for (const pre of document.querySelectorAll(".side .copy pre:not(.token)")) {
   pre.innerHTML = pre.innerHTML.replace(/.+\n?/g, '<span class="command">$&</span>');

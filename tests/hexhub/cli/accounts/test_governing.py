@@ -182,14 +182,14 @@ async def test_network_rules_are_added_listed_and_removed(node: Node) -> None:
 
 
 async def test_a_notice_is_set_shown_and_cleared(node: Node) -> None:
-    assert (await node("notice", "show")).out == "no notice is set\n"
-    assert (await node("notice", "set", "down at 18:00")).out == "Notice set: down at 18:00\n"
+    assert (await node("notice", "show")).out == "no announcement is set\n"
+    assert (await node("notice", "set", "down at 18:00")).out == "Announcement set: down at 18:00\n"
     response = await node.hub.nobody.get("/api")
     assert response.headers["X-Hex-Message"] == '"down at 18:00";level=warn'
     assert (await node("notice", "set", 'say "x"')).code == RULE
     assert (await node("notice", "show")).out == "down at 18:00\n"
     await node("notice", "clear")
-    assert (await node("notice", "show")).out == "no notice is set\n"
+    assert (await node("notice", "show")).out == "no announcement is set\n"
 
 
 async def test_the_audit_log_is_exported_and_verified(

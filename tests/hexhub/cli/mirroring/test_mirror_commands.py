@@ -89,10 +89,10 @@ async def test_a_license_rule_is_previewed_added_and_explained(
     lock.write_text(f'%{{"pine": {{:hex, :pine, "1.0.0", "{SUM}", [:mix], [], "hexpm", "{SUM}"}}}}')
     tried = await node("rules", "test", "--lock", str(lock), "--licence", "Apache 2")
     assert (tried.code, "license deny Apache-2.0" in tried.out) == (RULE, True)
-    output = await node("rules", "licence", "deny", "AGPL-*", "--repository", "acme")
+    output = await node("rules", "license", "deny", "AGPL-*", "--repository", "acme")
     assert (output.code, output.out) == (DONE, "Added rule 'license deny AGPL-*' for acme\n")
-    assert (await node("rules", "licence", "allow", "MIT", "--package", "p*")).code == DONE
-    rejected = await node("rules", "licence", "deny", "APGL-*")
+    assert (await node("rules", "license", "allow", "MIT", "--package", "p*")).code == DONE
+    rejected = await node("rules", "license", "deny", "APGL-*")
     assert "there is no SPDX license" in rejected.err
     explained = await node("rules", "explain", "pine", "1.0.0")
     assert explained.out == "pine 1.0.0 passes (its license is Apache-2.0)\n"

@@ -382,7 +382,6 @@ OTHER_COMMANDS = {
         webhook secret, webhook remove, job attach, job stop, publisher remove""",
     "names a cluster member": """cluster join, cluster remove, cluster promote, cluster demote,
         cluster transfer, cluster recover""",
-    "is an alias": "rules licence deny, rules licence allow",
 }
 REFUSING = (
     "advisory accepted acm",

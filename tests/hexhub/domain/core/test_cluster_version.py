@@ -44,7 +44,7 @@ async def test_controls_of_the_second_release_are_refused_only_beside_the_first(
             "package publishing hexpm/acorn --approvals 1",
             "org publishing acme --secret-scan block",
             "publisher only hexpm/acorn",
-            "rules licence deny AGPL-*",
+            "rules license deny AGPL-*",
             f"hook add {node.hub.url} --event *",
         ):
             before_migration(monkeypatch, node.hub, member("hub2", "0.1.0", 1, first_release=True))

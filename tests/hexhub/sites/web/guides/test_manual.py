@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import html
 import re
-from pathlib import Path
 
 from hexhub.sites.web.admin.pipeline import HELP_TOPICS, SECTIONS
 from hexhub.sites.web.guides import hub_snippets, manual
-from hexhub.sites.web.guides.manual_urls import MOVED_PAGES, moved_sections
 from tests.hexhub.browser import Browser
-from tests.support.headings import anchors
 
 
 async def test_every_admin_page_has_a_topic():
@@ -50,21 +47,8 @@ async def test_provenance_build_type_redirects_to_trusted_publishing(hub):
     assert response.location == "/help/manual/trusted-publishing"
 
 
-async def test_released_urls_still_resolve(hub):
-    """released_pages.txt lists every page and file that a release has served."""
+async def test_short_urls_serve_their_guides(hub):
     browser = Browser(hub)
-    released = Path(__file__).with_name("released_pages.txt").read_text().split()
-    assert MOVED_PAGES.keys() <= set(released)
-    for name in set(released) - MOVED_PAGES.keys():
-        assert await manual.page(name) or await manual.download(name), name
-    for name, target in MOVED_PAGES.items():
-        for suffix in ("", ".md"):
-            response = await browser.get(f"/help/manual/{name}{suffix}")
-            assert (response.status, response.location) == (301, f"/help/manual/{target}")
-        path, _, anchor = response.location.partition("#")
-        moved = await browser.get(path)
-        assert moved.status == 200, name
-        assert not anchor or f'id="{anchor}"' in moved.text, name
     for guide in ("start", "publishing", "mirror", "docs", "api"):
         response = await browser.get(f"/help/{guide}")
         assert response.status == 200
@@ -72,21 +56,6 @@ async def test_released_urls_still_resolve(hub):
     response = await browser.get("/help/private")
     assert response.status == 200
     assert "hexhub key create ci --org ORGANIZATION" in commands(response)
-
-
-async def test_a_redirect_retains_the_selected_repository(hub):
-    response = await Browser(hub).get("/help/manual/api?repository=hexpm")
-    assert response.location == "/help/manual/reference/api?repository=hexpm"
-
-
-async def test_a_former_anchor_links_to_its_section(hub):
-    for name, sections in moved_sections().items():
-        text = (await hub.nobody.get(f"/help/manual/{name}")).body.decode()
-        assert dict(re.findall(r'"moved" id="(.+?)".+?"/help/manual/(.+?)"', text)) == sections
-        assert not sections.keys() & anchors(manual.DIRECTORY / f"{name}.md"), name
-        for target in sections.values():
-            page, _, anchor = target.partition("#")
-            assert anchor in {"", *anchors(manual.DIRECTORY / f"{page}.md")}, target
 
 
 def test_guides_are_short():
