@@ -122,14 +122,29 @@ class Schema:
 
     Raise the number when the meaning of stored rows changes, and
     register a migration from the number before.
+
+    `oldest_live` is the lowest number of a program that may share a cluster with this one, and
+    `oldest_live_version` names that program. Rows of any earlier number still open and migrate.
     """
 
-    def __init__(self, number: int = 1) -> None:
+    def __init__(
+        self, number: int = 1, oldest_live: int = 1, oldest_live_version: str = ""
+    ) -> None:
         self.number = number
+        self.oldest_live = oldest_live
+        self.oldest_live_version = oldest_live_version
         self.migrations: dict[int, Migration] = {}
         self._tables: dict[type[Record], Table[Any]] = {}
         self._names: dict[str, Table[Any]] = {}
         self._shape: dict[str, dict[str, list[str]]] | None = None
+
+    def describe_upgrade_paths(self, version: str) -> str:
+        """The two ways to reach this program's `version` from one before `oldest_live`."""
+        return (
+            f"to upgrade without downtime, first upgrade every member to "
+            f"{self.oldest_live_version}, and wait for its migration. Otherwise, stop all members, "
+            f"install {version} on each, and start them all"
+        )
 
     def table(
         self,

@@ -54,8 +54,7 @@ from cluster.membership.membership_messages import (
     send_request,
 )
 from cluster.membership.promises import load_promise, save_promise
-from cluster.membership.versions import Versions, replicas_unsupported
-from cluster.storage import log_entries
+from cluster.membership.versions import Versions
 from cluster.transport.handshake import Address, Hello, format_address
 from cluster.transport.streams import FrameReader, FrameWriter, Streams
 
@@ -103,8 +102,6 @@ class LocalNode(Protocol):
     @property
     def directory(self) -> Path: ...
     @property
-    def schema_number(self) -> int: ...
-    @property
     def drained(self) -> bool:
         """Whether the operator drained this node, so that it avoids leadership."""
 
@@ -130,8 +127,6 @@ class LocalNode(Protocol):
     def replica(self) -> bool:
         """Whether this node is a replica, or is going to join as one."""
 
-    @property
-    def entry_version(self) -> int: ...
     @property
     def addresses(self) -> dict[str, Address]:
         """The known cluster address of each member."""
@@ -187,8 +182,9 @@ class Membership:
         """Request a fresh node's promise to let this node form the cluster. True if granted."""
         async with (
             asyncio.timeout(REQUEST_SECONDS),
-            self._node.streams.open(target, SERVICE) as (reader, writer),
+            self._node.streams.meet(target, SERVICE) as (peer, reader, writer),
         ):
+            self._require_supported(peer)
             return isinstance(await send_request(reader, writer, Promise()), Done)
 
     async def fetch(
@@ -202,7 +198,7 @@ class Membership:
         for _ in range(5):
             async with self._node.streams.meet(target, SERVICE) as (peer, reader, writer):
                 request = FetchAsReplica() if replica else Fetch()
-                _check_supported(request, peer)
+                self._require_supported(peer)
                 await writer.write(encode(request))
                 first = await self._wait_for_source(peer, target, reader.read()) or b""
                 reply = decode_reply(first)
@@ -254,8 +250,8 @@ class Membership:
     async def remove(self, name: str, *, voters: frozenset[str] | None = None) -> None:
         """Remove a member. Raises NotJoined, NoLeader, OutcomeUnknown."""
         raft = self._node.raft
-        if raft is not None and raft.standing:
-            await self.check_departure(raft, name, "remove")  # older leaders do not check this
+        if raft is not None and raft.standing:  # without a quorum, no leader would name the cause
+            await self.check_departure(raft, name, "remove")
         await self._request_change(Remove(name, voters))
 
     async def check_departure(self, raft: Raft, name: str, action: str) -> None:
@@ -333,10 +329,14 @@ class Membership:
         self, target: Address, request: Request, replies: list[Reply | None]
     ) -> Reply:
         async with self._node.streams.meet(target, SERVICE) as (peer, reader, writer):
-            _check_supported(request, peer)
+            self._require_supported(peer)
             replies.append(None)
             reply = replies[-1] = await send_request(reader, writer, request)
             return reply
+
+    def _require_supported(self, peer: Hello) -> None:
+        if reason := self._versions.unsupported_reason(peer):
+            raise NotJoined(reason)
 
     def _leader_first(self) -> list[Address]:
         raft, book = self._node.raft, self._node.addresses
@@ -438,7 +438,7 @@ class Membership:
             case FetchAsReplica():
                 if (refused := self._join_rejection(peer, replica=True)) is not None:
                     return refused
-                await self._versions.enable_replicas(raft)  # older programs reject the copy too
+                await self._versions.enable_replicas()
                 return Done()
             case AddReplica() if peer is not None:
                 return await self._add_replica(raft, peer)
@@ -481,6 +481,8 @@ class Membership:
         node = self._node
         if peer is None or node.raft is not None:
             return Rejection("this node is part of a cluster already")
+        if reason := self._versions.unsupported_reason(peer):
+            return Rejection(reason)
         if node.replica:
             return Rejection("a replica does not form a cluster")
         promised_to = load_promise(node.directory)
@@ -499,16 +501,8 @@ class Membership:
             return Rejection("unexpected request")
         if reason := self._node.join_refusal:
             return Rejection(f"{self._node.name} is {reason}: join a current member")
-        if peer.schema < self._node.schema_number:
-            return Rejection(
-                f"the cluster is at schema {self._node.schema_number}, {peer.name} (version "
-                f"{peer.version}) at {peer.schema}: run the same version on both"
-            )
-        if peer.words < self._node.entry_version:
-            return Rejection(
-                f"the cluster's log is written in version {self._node.entry_version}, {peer.name} (version "
-                f"{peer.version}) reads up to {peer.words}: run the same version on both"
-            )
+        if reason := self._versions.rejection_reason(peer):
+            return Rejection(reason)
         replaceable = raft.replicas - raft.peers.reachable() if replica else frozenset()
         if _named(raft.members - replaceable - {peer.member}, peer.name):
             return Rejection(
@@ -607,7 +601,7 @@ class Membership:
             return Rejection(
                 f"{peer.name} was removed or belongs to another cluster: it must join again"
             )
-        await self._versions.enable_replicas(raft)
+        await self._versions.enable_replicas()
         async with self._versions.lock:
             if peer.member in raft.members:
                 return Done()
@@ -634,7 +628,7 @@ class Membership:
             return VOTERS_CHANGED
         if replica:
             await roles.check_departure(raft, member, "demote")
-            await self._versions.enable_replicas(raft)
+            await self._versions.enable_replicas()
         else:
             await roles.check_promotion(raft, member)
             await self._require_connection(member, self._node.addresses.get(member, ("", 0)))
@@ -739,13 +733,6 @@ def _may_take_effect(reply: Reply | None) -> bool:
 def _may_be_replica(raft: Raft, peer: Hello) -> bool:
     same_cluster = peer.cluster == raft.journal.identity.cluster
     return same_cluster and peer.member not in raft.configuration.removed
-
-
-def _check_supported(request: Request, peer: Hello) -> None:
-    """Raise NotJoined instead of sending a request that the peer's program cannot decode."""
-    needs_replicas = isinstance(request, FetchAsReplica | AddReplica | SetRole)
-    if needs_replicas and peer.words < log_entries.REPLICAS_VERSION:
-        raise NotJoined(replicas_unsupported(f"{peer.name} runs version {peer.version}"))
 
 
 def _meta(frame: bytes) -> Meta:

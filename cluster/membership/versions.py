@@ -9,9 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from cluster.configuration import name_of
 from cluster.consensus.raft import Raft
-from cluster.errors import ClusterError, NotJoined
+from cluster.errors import ClusterError
 from cluster.maintenance.migrate import is_current, migrate
 from cluster.storage import log_entries
 from cluster.storage.state import State
@@ -43,8 +42,26 @@ class Versions:
         self.hellos[hello.member] = hello
         return not self.rejection_reason(hello)
 
+    def unsupported_reason(self, peer: Hello) -> str:
+        """Why a peer's program can share no cluster with this one; empty if it can.
+
+        The peer displays the text too, so it names both nodes.
+        """
+        schema = self._store.schema
+        if peer.schema >= schema.oldest_live:
+            return ""
+        own = self._own()
+        refusal = (
+            f"{own.name} ({own.version}) cannot share a cluster with {peer.name} ({peer.version})"
+        )
+        if self._store.schema_number >= schema.oldest_live:
+            return f"{refusal}: upgrade {peer.name} to {own.version}"
+        return f"{refusal}: {schema.describe_upgrade_paths(own.version)}"
+
     def rejection_reason(self, peer: Hello) -> str:
         """Why a peer's program is too old for the cluster; empty if it is not."""
+        if reason := self.unsupported_reason(peer):
+            return reason
         schema = max(self._store.schema_number, self._raising_to[0])
         if peer.schema < schema:
             return (
@@ -97,29 +114,7 @@ class Versions:
             finally:
                 self._raising_to = (0, 0)
 
-    async def enable_replicas(self, raft: Raft) -> None:
-        """Raise the entry version that excludes programs without support for replicas.
-
-        Raises NotJoined unless every member supports them, NoLeader.
-        """
-        if self._store.entry_version >= log_entries.REPLICAS_VERSION:
-            return
+    async def enable_replicas(self) -> None:
+        """Raise the entry version that a cluster with replicas needs. Raises NoLeader."""
         async with self.lock:
-            obstacles = []
-            for member in sorted(raft.others, key=name_of):
-                hello = self.hellos.get(member)
-                if hello is None or member not in raft.peers.reachable():
-                    obstacles.append(f"{name_of(member)} is unreachable")
-                elif hello.words < log_entries.REPLICAS_VERSION:
-                    obstacles.append(f"{hello.name} runs version {hello.version}")
-            if obstacles:
-                raise NotJoined(replicas_unsupported(", ".join(obstacles)))
             await self._store.raise_entry_version(log_entries.REPLICAS_VERSION)
-
-
-def replicas_unsupported(obstacle: str) -> str:
-    """The error message for a cluster that cannot have replicas yet."""
-    return (
-        f"every member must support replicas, but {obstacle}: "
-        "upgrade and start all members, then try again"
-    )

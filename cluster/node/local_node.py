@@ -46,10 +46,6 @@ class NodeAdapter:
         return self._node.settings.directory
 
     @property
-    def schema_number(self) -> int:
-        return self._node.store.schema_number
-
-    @property
     def drained(self) -> bool:
         return self._node.drained
 
@@ -81,10 +77,6 @@ class NodeAdapter:
     def replica(self) -> bool:
         node = self._node  # a resynchronizing voter must not form a cluster either
         return node.replica or (not node.has_cluster and self._resync.pending is not None)
-
-    @property
-    def entry_version(self) -> int:
-        return self._node.store.entry_version
 
     @property
     def addresses(self) -> dict[str, Address]:

@@ -53,6 +53,7 @@ class Network:
             resolve=self.resolve,
             on_raft=self._on_raft,
         )
+        self.streams.unsupported_reason = self.versions.unsupported_reason
         self.membership = Membership(local_node(), self.versions)
         host, port = await self.streams.listen(settings.bind)
         self.address = (settings.advertise or host, port)

@@ -114,6 +114,8 @@ class Streams:
         self._refusals: dict[Address, _Refusal] = {}
         self.is_duplicate: Callable[[Hello], Awaitable[bool]] | None = None
         """Checks whether a peer is a second process of a member. Open services do not use it."""
+        self.unsupported_reason: Callable[[Hello], str] = lambda peer: ""
+        """Why this node opens no stream to a peer, which would accept it. Open services are exempt."""
         self.on_duplicate: Callable[[], None] = lambda: None
         """Called when a peer rejects this node as such a process."""
         self.suspended = ""
@@ -182,8 +184,11 @@ class Streams:
 
     async def _dial(self, address: Address, service: str) -> Link:
         link = await handshake.dial(address, self._key, replace(self._hello(), service=service))
+        served = self._served.get(service)
         try:
-            if await self._rejects_as_duplicate(link.peer, self._served.get(service)):
+            if not (served and served.open) and (reason := self.unsupported_reason(link.peer)):
+                raise LinkRefused(reason)
+            if await self._rejects_as_duplicate(link.peer, served):
                 raise LinkRefused(DUPLICATE)
         except BaseException:
             link.close()

@@ -16,11 +16,12 @@ import msgspec
 import structlog
 
 from cluster import Node, markers
+from hexhub import __version__
 from hexhub.domain.operations import copied_hubs
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.ownership.fence import Fence
 
-Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended"]
+Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended", "unmigrated"]
 NAMES: tuple[Name, ...] = get_args(Name)
 Kind: TypeAlias = Literal["setting", "peer", "location", "original", "successor"]
 
@@ -63,10 +64,17 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     taken_over_at: datetime | None = None
 
 
+def needs_migration(node: Node) -> bool:
+    """Whether the tables are too old to use: their indexes would miss keys and accounts."""
+    return 0 < node.store.schema_number < node.schema.oldest_live
+
+
 class NodeState:
     def __init__(self, node: Node) -> None:
         self.node = node
         self.cluster = node.status().cluster
+        self.is_unmigrated = needs_migration(node)
+        """Fixed until the hub is reopened, because such a node also skips steps of its startup."""
         self.evidence: Evidence | None = None
         self.may_be_copy = False
         """Whether a restored hub is still waiting for a response of its original."""
@@ -87,7 +95,7 @@ class NodeState:
         """Whether this node serves every request. Cheap enough per request."""
         node = self.node
         return self.evidence is None and not (
-            node.former_member or node.suspended or self.is_catching_up
+            node.former_member or node.suspended or self.is_catching_up or self.is_unmigrated
         )
 
     @property
@@ -160,6 +168,16 @@ class NodeState:
                 reason,
                 reason,
                 "see docs/reference/ownership.md#copied-and-rolled-back-nodes",
+            )
+        if self.is_unmigrated and not self.node.superseded:
+            schema = self.node.schema
+            return State(
+                "unmigrated",
+                "waiting for the data migration",
+                f"the data is from before {schema.oldest_live_version}, and is migrated when every "
+                f"voter runs {__version__}",
+                f"{schema.describe_upgrade_paths(__version__)}. Remove a lost voter with "
+                "`hexhub cluster remove`",
             )
         if self.evidence is not None:
             return self._describe(self.evidence)

@@ -12,6 +12,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API
 
 MONITORING = ("/health", "/metrics", "/api/cluster/")
+LOCAL_WHILE_UNMIGRATED = ("/cluster/", "/health/", "/tasks/", "/jobs/", "/backup/")
+"""The other commands depend on indexes that the migration fills."""
 ALLOWED_ON_COPY = frozenset(
     {
         # Signing in, which is needed to check private data.
@@ -49,9 +51,18 @@ ALLOWED_ON_COPY = frozenset(
 def refuse_clients(call: Call) -> None:
     """Raise Unavailable except for monitoring, the control socket, and reads on a copy."""
     is_local = call.route.allow.operator and not call.route.pattern.startswith(ADMIN_API)
-    if is_local or call.route.pattern.startswith(MONITORING):
-        return
     state = call.hub.state.current
+    if call.hub.state.is_unmigrated:
+        if is_local and f"{call.route.pattern}/".startswith(LOCAL_WHILE_UNMIGRATED):
+            return
+        if is_local:
+            raise Unavailable(
+                f"This command is unavailable: {state.reason}. Next step: {state.next_step}."
+            )
+        if call.route.method == "GET" and call.route.pattern.startswith(MONITORING):
+            return
+    elif is_local or call.route.pattern.startswith(MONITORING):
+        return
     is_read = call.route.method == "GET" or call.route.pattern in ALLOWED_ON_COPY
     if state.name == "copy" and is_read:
         return

@@ -85,7 +85,6 @@ from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
 from hexhub.schema.public_packages import ALLOW
-from hexhub.services.accounts import pending_revocations
 from hexhub.services.garbage_collection.garbage_collection import GarbageCollector
 from hexhub.services.integrity.storage_integrity import StorageIntegrity
 from hexhub.services.jobs.jobs import Jobs
@@ -194,9 +193,6 @@ async def open_hub(
         discovery = peers.discovery if linked else None
         tables = await _open_tables(stack, config, root, discovery, wait or wait_until_formed)
         node, store, key = tables.node, tables.store, tables.key
-        store.before_revocation_wait = lambda: pending_revocations.rewrite_for_older_members(
-            store, now
-        )
         topics = TopicCounters(store)
         releases = ReleaseLists(store)
         own = HostedRegistry(store, releases, key)
@@ -350,8 +346,10 @@ async def open_hub(
             hub.backups.health = health
             state.fences.append(hub.backups.ownership(hub.backup_source()).rule.fence)
         if linked:
-            await hub.settings.exchange_at_startup()
-            await StateWatcher(hub, config).check_at_startup()
+            watcher = StateWatcher(hub, config)
+            if not state.is_unmigrated:
+                await hub.settings.exchange_at_startup()
+                await watcher.check_at_startup()
         await _start_services(stack, config, hub)
         if reloading is not None:
             reloading.hub = hub
@@ -416,7 +414,7 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     hub.checks.inputs = CheckInputs(hub)
     hub.findings.replicates_objects = lambda: layers_of(hub.storage).peers is not None
     stack.push_async_callback(hub.checks.close)
-    tasks = [hub.search.docs.task()]
+    tasks = [] if hub.state.is_unmigrated else [hub.search.docs.task()]
     if hub.backlogs.backfill is not None:
         tasks.append(hub.backlogs.backfill.task())
     await stack.enter_async_context(hub.tasks.running(tasks))

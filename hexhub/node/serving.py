@@ -196,12 +196,13 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
         routes = operator_site.router()
         operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))
         readers = create_readers(frontend, hub, public)
-        await HealthMonitor(hub).check_at_startup()
+        if not hub.state.is_unmigrated:
+            await HealthMonitor(hub).check_at_startup()
         await stack.enter_async_context(_listening(frontend, public, operator, readers))
         print_banner(config, hub)
         log.info("listening", node=config.node_name, url=config.url, version=__version__)
         _warn_if_no_quorum(hub.node, log)
-        await _run_until_stopped(frontend, hub, stop)
+        await _run_until_stopped(frontend, hub, operator, stop)
         log.info("stopping" if stop.is_set() else "reopening", node=config.node_name)
         if stop.is_set():
             hub.stopping.set()
@@ -392,10 +393,16 @@ def _check_port(config: Config) -> None:
             )
 
 
-async def _run_until_stopped(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
+async def _run_until_stopped(
+    frontend: Frontend, hub: Hub, operator: HttpServer, stop: asyncio.Event
+) -> None:
     loop = asyncio.get_running_loop()
     ends = [loop.create_task(event.wait()) for event in (stop, hub.reopen)]
-    tasks = [*background_tasks.configured(hub, frontend.config), *frontend.tasks()]
+    tasks = frontend.tasks()
+    if hub.state.is_unmigrated:
+        tasks.append(background_tasks.await_migration(hub, lambda: bool(operator.busy)))
+    else:
+        tasks += background_tasks.configured(hub, frontend.config)
     frontend.metrics.node.backups = hub.backups
     async with hub.tasks.running(tasks):
         await asyncio.wait(ends, return_when=FIRST_COMPLETED)

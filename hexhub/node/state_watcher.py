@@ -62,7 +62,8 @@ class StateWatcher:
 
     def _report(self) -> bytes:
         with self._hub.store.view() as view:
-            is_in_use = self._state.is_active and not empty_node.may_join_unconfirmed(view)
+            is_hub = self._state.is_active or self._state.is_unmigrated
+            is_in_use = is_hub and not empty_node.may_join_unconfirmed(view)
             taken_over_at = copied_hubs.taken_over_at(view, self._state.cluster)
         return msgspec.msgpack.encode(HubAnnouncement(is_in_use, taken_over_at))
 

@@ -8,7 +8,7 @@ import msgspec
 
 from cluster import Schema
 
-schema = Schema(number=11)
+schema = Schema(number=11, oldest_live=10, oldest_live_version="0.11.0")
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

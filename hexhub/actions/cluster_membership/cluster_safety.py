@@ -50,7 +50,8 @@ async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObjec
     if membership.has_departed(node) or node.members()[0].role == "joining":
         raise Unavailable(f"{node.settings.name} is not a cluster member")
     if not hub.state.serves_reads:
-        raise Unavailable(hub.state.current.reason)
+        state = hub.state.current
+        raise Unavailable(f"{state.reason}: {state.next_step}")
     unverified = await storage_sharing.unverified_members(hub)
     if reason := storage_sharing.not_ready_reason(hub):
         raise Unavailable(f"{reason} on {node.settings.name}: run `hexhub doctor` there")

@@ -73,10 +73,12 @@ def show_preview(options: Options, as_json: bool) -> None:
     installed = max(first, cluster_version.oldest_release(found.schema), key=release_order)
     notes = dict(notes_after(installed))
     is_closed = config.sources["anonymous_read"] == CLOSED_UPSTREAM
+    needs_downtime = _describe_downtime(found)
     lines = [
         f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
         f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
         "\n".join(_describe_migration(found)) or "no migration is needed",
+        *([needs_downtime] if needs_downtime else []),
         *([f"{CLOSED_MIRROR.message}: {CLOSED_MIRROR.fix}"] if is_closed else []),
         *_describe_releases(releases),
         *(["\nthese trusted publishers will stop or remain stopped:", *stopped] if stopped else []),
@@ -85,6 +87,7 @@ def show_preview(options: Options, as_json: bool) -> None:
     ]
     effects = {
         "changes": found.changes,
+        "needs_downtime": needs_downtime,
         "blocked_releases": releases.blocked,
         "unchecked_releases": releases.unchecked,
         "stopped_publishers": stopped,
@@ -92,6 +95,15 @@ def show_preview(options: Options, as_json: bool) -> None:
         "upgrade_notes": notes,
     }
     show(asdict(found) | msgspec.to_builtins(effects), as_json, "\n".join(lines))
+
+
+def _describe_downtime(found: Plan) -> str | None:
+    if len(found.members) == 1 or not 0 < found.schema < schema.oldest_live:
+        return None
+    return (
+        f"the data is from before {schema.oldest_live_version}, so this node would serve no clients "
+        f"until every voter runs {__version__}: {schema.describe_upgrade_paths(__version__)}"
+    )
 
 
 def _list_stopped_publishers(view: View) -> list[str]:

@@ -12,8 +12,8 @@ REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub
 
 
 def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
-    """Return why a node is unjoined or superseded, and the next step."""
-    if state.get("state") in ("unjoined", "superseded") and state.get("state_reason"):
+    """Return why a node is unjoined, superseded or unmigrated, and the next step."""
+    if state.get("state") in ("unjoined", "superseded", "unmigrated") and state.get("state_reason"):
         return state["state_reason"], state["next_step"]
     if state.get("former_member"):  # a release before 0.5.0 reports only this
         return "this node is no longer a cluster member", REJOIN

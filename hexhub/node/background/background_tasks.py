@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from hexhub import __version__
@@ -11,6 +11,7 @@ from hexhub.actions.cluster_membership import cluster_join_audit
 from hexhub.actions.hub_config import hub_config
 from hexhub.backup.schedules import assignment
 from hexhub.config import Config
+from hexhub.derived.node_state import needs_migration
 from hexhub.hub import Hub
 from hexhub.node import startup_message
 from hexhub.node.background import (
@@ -45,6 +46,7 @@ from hexhub.services.usage import download_history_cleanup, download_totals
 from hexhub.services.webhook_delivery.webhooks_sender import WebhookSender
 
 RELEASE_EVERY_S = 60.0
+MIGRATION_POLL_S = 0.2
 
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
@@ -118,6 +120,17 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.checks.task()
     yield problem_alerts.task(hub)
     yield OutageAlerts(hub).task()
+
+
+def await_migration(hub: Hub, is_command_running: Callable[[], bool]) -> Task:
+    """The task that replaces all others on an unmigrated node, and then reopens the hub."""
+
+    async def step() -> None:
+        # Removing a lost voter starts the migration before that command has finished.
+        if not (needs_migration(hub.node) or is_command_running()):
+            hub.reopen.set()
+
+    return Task("migration", step, MIGRATION_POLL_S, while_inactive=True)
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

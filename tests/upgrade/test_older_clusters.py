@@ -1,0 +1,155 @@
+"""Clusters from before the previous release: stopped upgrades work, and rolling ones are refused."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from hexhub import __version__
+from hexhub.schema import schema
+from tests.hexhub.packages import package
+from tests.support.members import start
+from tests.support.node import ROOT
+from tests.support.polling import until
+from tests.upgrade import releases
+from tests.upgrade.rolling import wait_for_migration
+from tests.upgrade.saved_stores import check
+from tests.upgrade.write import fill
+
+BOTH_WAYS = (f"first upgrade every member to {releases.PREVIOUS_VERSION}", "stop all members")
+OLD_SCHEMA = releases.SCHEMAS["0.8.0"]
+
+
+@contextmanager
+def filled_cluster(tmp_path, release):
+    members = start(tmp_path, 3, root=releases.check_out(release), HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        fill(members.leader)
+        yield members
+    finally:
+        members.stop()
+
+
+def install(nodes, root):
+    """Stop these nodes, and start them together with other code."""
+    for node in nodes:
+        assert not node.runs or node.stop() == 0
+        node.root = root
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: node.start(), nodes))
+
+
+def wait_until_held(node):
+    until(lambda: node.state().get("state") == "unmigrated", f"{node.name} waits for the migration")
+
+
+def assert_serves_no_client(node, key):
+    assert node.request("GET", "/health/live").status == 200
+    for path in ("/health", "/health/read", "/health/ready", "/tarballs/decimal-1.0.0.tar", "/"):
+        assert node.request("GET", path).status == 503, path
+    assert node.publish(package("refused"), key).status == 503
+    assert node.request("POST", "/api/cluster/leave", key=key).status == 503
+    assert (
+        'hexhub_node_state{state="unmigrated"} 1' in node.request("GET", "/metrics").body.decode()
+    )
+    refused = node.try_command("user", "disable", "nils")
+    assert all(each in refused.text for each in BOTH_WAYS), refused.text
+    assert {each["name"] for each in node.operator("GET", "/tasks")} <= {"migration", "storage_backfill"}
+
+
+def assert_equal_data(members, names=()):
+    members.wait_until_healthy()
+    for node in members:
+        for name in ("decimal", *names):
+            assert node.request("GET", f"/tarballs/{name}-1.0.0.tar").body == package(name)
+
+
+def assert_equal_tables(node):
+    report = node.operator("POST", "/tables/check")
+    assert [each["status"] for each in report["members"]] == ["ok"] * 3, report
+
+
+@pytest.mark.parametrize("release", releases.ALL, ids=releases.label)
+def test_a_stopped_cluster_upgrades(tmp_path, release):
+    with filled_cluster(tmp_path, release) as members:
+        key = members.leader.create_key("mara", "api")
+        before = members.leader.request("GET", "/api/packages/decimal", key=key).json()
+        assert members.stop() == [0, 0, 0]
+        install(members.nodes, ROOT)
+        wait_for_migration(members)
+        assert_equal_data(members)
+        first = members.nodes[0]
+        after = first.request("GET", "/api/packages/decimal", key=key).json()
+        for field in ("name", "inserted_at", "latest_version", "meta"):
+            assert after[field] == before[field], field
+        check(first)
+        first.command("cluster", "status", "--wait")
+        assert_equal_tables(first)
+
+
+@pytest.mark.parametrize("outcome", ["finished", "rolled_back"])
+def test_a_refused_rolling_upgrade_loses_nothing(tmp_path, outcome):
+    with filled_cluster(tmp_path, releases.V0_8_0) as members:
+        last = members.leader
+        first, second = members.others(last)
+        key = last.create_key("mara", "api")
+        assert first.stop() == 0
+        first.root = ROOT
+        preview = first.command("serve", "--dry-run")
+        assert all(each in preview for each in BOTH_WAYS), preview
+        first.start()
+        wait_until_held(first)
+        assert_serves_no_client(first, key)
+        refusal = f"{first.name} ({__version__}) cannot share a cluster with {last.name} (0.8.0)"
+        for node in (first, last):
+            until(lambda n=node: refusal in n.try_command("cluster", "status").text, refusal)
+        waited = first.try_command("cluster", "status", "--wait", "--timeout", "1")
+        assert (waited.returncode, BOTH_WAYS[0] in waited.text) == (6, True), waited.text
+        last.must_publish(package("meanwhile"), key)
+
+        install([second], ROOT)  # the operator ignores the error
+        until(lambda: first.state().get("quorum"), "the upgraded members have a leader")
+        for node in (first, second):
+            assert_serves_no_client(node, key)
+            assert node.operator("GET", "/cluster")["schema"] == OLD_SCHEMA
+
+        if outcome == "finished":
+            install([last], ROOT)
+            wait_for_migration(members)
+        else:
+            install([first, second], last.root)
+        assert_equal_data(members, ["meanwhile"])
+        check(first)
+        assert_equal_tables(first)
+        stored = first.operator("GET", "/cluster")["schema"]
+        assert stored == (schema.number if outcome == "finished" else OLD_SCHEMA)
+
+
+@pytest.mark.parametrize("release", [releases.V0_1_0, releases.V0_10_0], ids=releases.label)
+def test_removing_a_lost_voter_ends_the_wait(tmp_path, release):
+    with filled_cluster(tmp_path, release) as members:
+        members.stop()
+        lost = members.nodes.pop()
+        install(members.nodes, ROOT)
+        first = members.nodes[0]
+        wait_until_held(first)
+        until(lambda: first.state().get("quorum"), "a leader")
+        assert f"waits for {lost.name}" in first.try_command("cluster", "status").text
+        first.command("cluster", "remove", lost.name)
+        wait_for_migration(members)
+        assert_equal_data(members)
+        check(first)
+
+
+def test_a_lone_survivor_recovers(tmp_path):
+    with filled_cluster(tmp_path, releases.V0_8_0) as members:
+        survivor = members.leader
+        members.stop()
+        install([survivor], ROOT)
+        wait_until_held(survivor)
+        assert survivor.stop() == 0
+        survivor.command("cluster", "recover", "--yes")
+        survivor.start()
+        until(lambda: survivor.healthy_among(1), "the survivor serves")
+        check(survivor)
