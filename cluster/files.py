@@ -5,9 +5,11 @@ from __future__ import annotations
 import errno
 import os
 from bisect import bisect_left
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 
 class Durations:
@@ -54,14 +56,27 @@ def is_read_only(path: Path) -> bool:
     return False
 
 
+@contextmanager
+def replacing(target: Path, temporary: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
+    """Yield the new file `temporary`, which durably replaces `target` if the block succeeds."""
+    try:
+        with open(temporary, "xb", opener=partial(os.open, mode=mode)) as file:
+            yield file
+            file.flush()
+            os.fsync(file.fileno())
+        rename_durably(temporary, target)
+    except BaseException:
+        with suppress(OSError):
+            temporary.unlink()
+        raise
+
+
 def replace_file(path: Path, content: bytes) -> None:
     """Replace a file atomically and durably."""
     temporary = path.with_name(path.name + ".tmp")
-    with temporary.open("wb") as file:
+    temporary.unlink(missing_ok=True)  # left by a crash
+    with replacing(path, temporary, 0o666) as file:
         file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    rename_durably(temporary, path)
 
 
 def rename_durably(source: Path, target: Path) -> None:

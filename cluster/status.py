@@ -20,8 +20,6 @@ class Member:
     version: str = ""
     schema: int = 0
     """The schema number of the member's program; 0 until this node has connected to it."""
-    first_release: bool = False
-    """Whether it runs the first release, which has the same version and schema as the second."""
     replica: bool = False
     """Whether it follows the log without counting toward any majority."""
 

@@ -179,9 +179,6 @@ class Store:
         self.on_proposal: Callable[[str, int], None] = lambda name, size: None
         """Called with the name and encoded size of each transaction that writes, before it is
         proposed or rejected as too large."""
-        self.before_revocation_wait: Callable[[], Awaitable[None]] = _no_effect
-        """Awaited after a revocation has committed, to write whatever else must precede its
-        acknowledgment. A revocation that it commits itself calls it again."""
         self.on_revoked: Callable[[int], None] = lambda index: None
         """Called by each `revoke` before it returns, in its task, with the index of its entry."""
         self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
@@ -415,7 +412,6 @@ class Store:
 
     async def wait_for_revocation(self) -> None:
         """Wait until every member has applied the writes applied here or has lost its lease."""
-        await self.before_revocation_wait()
         deadline = self._loop.time() + DEADLINE_SECONDS
         index = self.applied
         while not self._raft.sole_lease_holder and not await self._confirm_revocation(index):

@@ -155,7 +155,7 @@ def _wait_for_banner(
         if any(line.startswith("HexHub ") for line in _read_log_from(log, offset)):
             _http_status(running, "/health/live")  # it responds after printing the last line
             return
-        wanted = _cluster(running).get("waits_for", "")
+        wanted = _cluster(running).get("waiting_for", "")
         if NEEDS_OPERATOR.match(wanted) and time.monotonic() >= discovered_at:
             return
         time.sleep(POLL_S)
@@ -201,7 +201,7 @@ def _print_banner(config: Config, running: RunningNode, lines: list[str]) -> Non
         print(line.replace(f"the link in {first}", link))
     log = _log(config)
     print(f"{running.name} runs at {running.url} (pid {running.pid}, log {log})")
-    if wanted := _cluster(running).get("waits_for"):
+    if wanted := _cluster(running).get("waiting_for"):
         print(f"Waiting for {wanted}")
     _print_problems(running)
 
@@ -330,8 +330,8 @@ def status(*, as_json: bool) -> int:
             print(
                 f"{node.name:<16} {health:<14} {_format_role(cluster):<24} {process}{node.data_dir}"
             )
-            if cluster.get("waits_for"):
-                print(f"{'':<16} waits for {cluster['waits_for']}")
+            if cluster.get("waiting_for"):
+                print(f"{'':<16} waits for {cluster['waiting_for']}")
             for address, why in cluster.get("refused", {}).items():
                 print(f"{'':<16} no link with the node at {address}: {why}")
     if not found:

@@ -54,7 +54,7 @@ def wait_for_objects(node: BenchNode, count: int) -> tuple[float, list[float]]:
     """Return the monotonic time when a node had all objects, and the latency of each poll."""
     latencies = []
     while (began := time.monotonic()) < node.started + TIMEOUT_S:
-        behind = json.loads(node.get("/api/cluster/status"))["blobs_behind"]
+        behind = json.loads(node.get("/api/cluster/status"))["pending_objects"]
         ended = time.monotonic()
         latencies.append(ended - began)
         if not behind and count_objects(objects_of(node)) == count:

@@ -135,10 +135,10 @@ class Integrity:
         if snapshots is not None and (meta := snapshots.meta) is not None and meta.index >= since:
             await asyncio.to_thread(snapshots.discard_if_damaged, meta)
 
-    async def compare(self, supports: Callable[[Member], bool] = lambda member: True) -> Comparison:
+    async def compare(self) -> Comparison:
         """Verify the structure of every member's tables, and compare their rows.
 
-        `supports` excludes members with an older program. Raises Damaged for this node's tables.
+        Raises Damaged for this node's tables.
         """
         async with self._running, AsyncExitStack() as stack:
             own, *others = members = self._members()
@@ -148,8 +148,6 @@ class Integrity:
                     skipped[member.name] = "replicas do not connect to each other"
                 elif not member.reachable:
                     skipped[member.name] = "unreachable"
-                elif not supports(member):
-                    skipped[member.name] = f"runs version {member.version or 'unknown'}"
             peers = await _collect(
                 {m.name: self._connect(stack, m.name) for m in others if m.name not in skipped},
                 skipped,

@@ -724,10 +724,7 @@ def _is_outdated(request: Remove | SetRole, configuration: Configuration) -> boo
 
 def _may_take_effect(reply: Reply | None) -> bool:
     """Whether a change may commit after this reply. None stands for a lost reply."""
-    if not isinstance(reply, Rejection):
-        return True
-    # Older leaders also send this text when they lose leadership after appending the change.
-    return reply.why == CHANGE_IN_PROGRESS.why if reply.uncertain is None else reply.uncertain
+    return not isinstance(reply, Rejection) or bool(reply.uncertain)
 
 
 def _may_be_replica(raft: Raft, peer: Hello) -> bool:

@@ -72,7 +72,7 @@ class FetchAsReplica(msgspec.Struct, frozen=True, tag=True):
 
 
 class AddReplica(msgspec.Struct, frozen=True, tag=True):
-    """Requests to be added as a replica. An older leader would ignore a new field in AddVoter."""
+    """Requests to be added as a replica."""
 
 
 class SetRole(msgspec.Struct, frozen=True, tag=True):
@@ -84,7 +84,7 @@ class SetRole(msgspec.Struct, frozen=True, tag=True):
 
 
 class Remove(msgspec.Struct, frozen=True, tag=True):
-    """Requests a removal, if the voter IDs still equal `voters`. Older leaders ignore that field."""
+    """Requests a removal, if the voter IDs still equal `voters`."""
 
     name: str
     voters: frozenset[str] | None = None
@@ -107,7 +107,7 @@ class Rejection(msgspec.Struct, frozen=True, tag="No"):
     leader: Address | None = None
     again: bool = False
     uncertain: bool | None = None
-    """Whether the change may take effect nevertheless. Older leaders do not report this."""
+    """Whether the change may take effect nevertheless."""
 
 
 Request = (

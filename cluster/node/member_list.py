@@ -55,7 +55,6 @@ def list_members(node: Node, network: Network, raft: Raft | None) -> tuple[Membe
                 where,
                 version,
                 schema,
-                first_release=hello is not None and not hello.speaks,
                 replica=replica,
             )
         )

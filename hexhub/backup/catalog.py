@@ -12,6 +12,7 @@ from pathlib import Path
 
 from hexhub.backup import Header
 from hexhub.errors import NotFound
+from hexhub.formats.text.times import parse_utc
 from hexhub.storage.ownership.ledger import FIRST_EPOCH
 
 STAMP = "%Y%m%dT%H%M%SZ"
@@ -88,9 +89,8 @@ def parse_time(text: str) -> datetime:
         text = text.removesuffix("UTC").rstrip() + "Z"
     # A date alone could mean the start or the end of that day. Python reads 15.30 as 15:00:00.3.
     if re.match(r"[0-9-]{8,10}[T ][0-9]{2}(?!(:?[0-9]{2})?[.,])", text):
-        with suppress(ValueError, OverflowError):
-            moment = datetime.fromisoformat(text)
-            return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
+        with suppress(ValueError):
+            return parse_utc(text)
     raise ValueError("must be a date and time, such as 2026-01-31T14:30Z or 2026-01-31T15:30+01:00")
 
 

@@ -143,13 +143,12 @@ def _summarize(found: list[Finding], node: str) -> str:
 
 
 def _finding_json(finding: Finding) -> dict[str, object]:
-    """`about` and `said` are the released names of `check` and `message`."""
+    """`about` is the deprecated form of `check`."""
     return {
         "check": finding.check,
         "message": finding.message,
         "about": finding.about,
         "level": finding.level,
-        "said": finding.message,
         "fix": finding.fix,
         "members": finding.members,
     }

@@ -30,7 +30,7 @@ def list_jobs(options: Options, as_json: bool) -> None:
     rows = [
         (
             row["id"],
-            f"{row['kind']} {row['about']}".strip(),
+            f"{row['kind']} {row['subject']}".strip(),
             row["state"],
             f"{row['done']}/{row['total']}" if row["total"] else "",
             row["node"],

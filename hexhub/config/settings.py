@@ -9,7 +9,6 @@ the settings above it.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable, Mapping
 from dataclasses import Field, dataclass, field, fields
 from datetime import timedelta
@@ -21,6 +20,7 @@ from hexhub.config import values as v
 from hexhub.config.values import Network, Secret
 from hexhub.formats.configuration.rate_limits import RateLimits
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.formats.network import ip_addresses
 from hexhub.formats.text.spelling import suggestion
 
 Known = Mapping[str, Any]
@@ -1030,12 +1030,7 @@ class Config:
     @property
     def on_loopback(self) -> bool:
         """Whether only this machine can connect."""
-        if self.host == "localhost":
-            return True
-        try:
-            return ipaddress.ip_address(self.host).is_loopback
-        except ValueError:
-            return False
+        return ip_addresses.is_loopback(self.host)
 
     @property
     def upstream_key_unknown(self) -> bool:

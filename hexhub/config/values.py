@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 from hexhub.errors import Malformed
-from hexhub.formats.configuration import mail_server, s3_url
+from hexhub.formats.configuration import booleans, mail_server, s3_url
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.rate_limits import RateLimits, parse as parse_rate_limits
 from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
@@ -23,8 +23,6 @@ from hexhub.formats.text.spelling import suggestion
 STARS = "********"
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
-_TRUE = frozenset({"true", "on", "yes", "1"})
-_FALSE = frozenset({"false", "off", "no", "0"})
 _LABEL = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?"
 _HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_LABEL}(?:\.{_LABEL})*\.?")
 _NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
@@ -61,12 +59,9 @@ def text(value: str) -> str:
 
 def boolean(value: str) -> bool:
     """Parse `true` or `false`, also written as on/off, yes/no or 1/0, in any case."""
-    word = value.lower()
-    if word in _TRUE:
-        return True
-    if word in _FALSE:
-        return False
-    raise ValueError("must be true or false")
+    if value.lower() not in booleans.WORDS:
+        raise ValueError("must be true or false")
+    return booleans.WORDS[value.lower()]
 
 
 def number(low: int, high: int) -> Callable[[str], int]:

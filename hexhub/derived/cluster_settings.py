@@ -17,7 +17,6 @@ import structlog
 from cluster import Change, ClusterError, Member, Node
 from hexhub.clock import Clock
 from hexhub.domain.core import cluster_version
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import member_settings, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
@@ -31,7 +30,6 @@ FILES_INTERVAL_S = 10.0
 PUBLISH_WAIT_S = 3.0
 STARTUP_POLL_S = 0.05
 CHANGED_DEFAULT = "HEXHUB_OIDC_MISSING_GROUPS"
-FIRST_SCHEMA = SCHEMA_OF_RELEASE[member_settings.RELEASE]
 
 
 class LocalSource(Protocol):
@@ -84,17 +82,10 @@ class ClusterSettings:
     def published(self) -> Published:
         """The known settings of the current members."""
         members = self.members()
-        is_migrated = self._node.store.schema_number >= FIRST_SCHEMA
-        rows = {
-            name: row
-            for name, row in self._stored.items()
-            # Until the migration, a downgraded member runs without updating its row.
-            if name in members and (is_migrated or not 0 < members[name].schema < FIRST_SCHEMA)
-        }
+        rows = {name: row for name, row in self._stored.items() if name in members}
         return Published(
             rows=rows | {self.member: self._own_row()},
             voters=frozenset(name for name, each in members.items() if not each.replica),
-            inherits=is_migrated,
         )
 
     def _own_row(self) -> MemberSettings:
@@ -162,7 +153,7 @@ class ClusterSettings:
 
     def _unpublished_voters(self) -> list[str]:
         published = self.published()
-        if not (published.inherits and membership.is_member(self._node)):
+        if not membership.is_member(self._node):
             return []
         return sorted(published.voters - published.rows.keys())
 

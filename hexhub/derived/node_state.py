@@ -18,6 +18,7 @@ import structlog
 from cluster import Node, markers
 from hexhub import __version__
 from hexhub.domain.operations import copied_hubs
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.ownership.fence import Fence
 
@@ -284,6 +285,6 @@ class NodeState:
         try:
             text = markers.read(self.node.settings.directory, EVIDENCE)
             found = msgspec.json.decode(text, type=Evidence) if text else None
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except DECODE_ERRORS:
             return None
         return found if found is not None and found.cluster == self.cluster else None

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import ClusterError, Member
+from hexhub.formats.decoding import DECODE_ERRORS
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
@@ -58,7 +59,7 @@ class ClockSkew:
                 frame = await reader.read()
                 after = self._now().timestamp()
             return _moment.decode(frame or b"") - (before + after) / 2
-        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+        except (OSError, TimeoutError, ClusterError, *DECODE_ERRORS):
             return None
 
     async def _answer(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.consensus.reports import REPORT_BYTES_MAX
 from hexhub.errors import HubError
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.schema import PUBLIC
 
 REPLICATION, WRITE, STORAGE = "replication", "write", "storage"
@@ -99,7 +100,7 @@ def decode(content: bytes, created_at: float) -> Report | None:
     """Decode a member's report; None if it is unreadable, which counts as unknown."""
     try:
         return _shift(msgspec.msgpack.decode(content, type=Report), created_at)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return None
 
 

@@ -30,7 +30,7 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def from_status(cls, status: Mapping[str, Any]) -> ServiceState:
-        """Parse a cluster status. A release before 0.10.0 omits the keys."""
+        """Parse a cluster status. Missing keys are unknown."""
         return msgspec.convert(status, cls)
 
     def as_json(self) -> dict[str, Any]:

@@ -20,17 +20,15 @@ from aiohttp.client_proto import ResponseHandler
 from aiohttp.web import BaseRequest, StreamResponse
 from yarl import URL
 
-from cluster import ClusterError, Member, Node
+from cluster import ClusterError, Node
 from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer
-from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
+from hexhub.errors import NoResponse, NotFound, Unavailable
 from hexhub.formats.network.ip_addresses import PROXY_HEADERS
 from hexhub.http import bodies
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 
 SERVICE = "http"
-FIRST_SCHEMA = 3
-"""The schema number of the first release that accepts forwarded requests."""
 PIECE = 256 * 1024
 RESPONSE_TIMEOUT_S = 300.0
 NOT_FORWARDED = frozenset(
@@ -61,15 +59,10 @@ async def forward(
 ) -> StreamResponse:
     """Send the request to the member `name` and stream its response.
 
-    Raises NotFound, MemberTooOld or Unavailable if nothing was sent, and NoResponse afterward.
+    Raises NotFound or Unavailable if nothing was sent, and NoResponse afterward.
     """
     node = call.hub.node
-    member = _find_member(node, name)
-    if 0 < member.schema < FIRST_SCHEMA:
-        raise MemberTooOld(
-            f"node {name} runs HexHub {member.version}, which has no remote administration: "
-            "upgrade it, or run the command on that node"
-        )
+    _require_member(node, name)
     async with AsyncExitStack() as stack:
         try:
             peer, reader, writer = await stack.enter_async_context(node.streams.meet(name, SERVICE))
@@ -103,13 +96,12 @@ async def forward(
         return _Relayed(response, stack.pop_all())
 
 
-def _find_member(node: Node, name: str) -> Member:
-    members = {member.name: member for member in node.members()}
+def _require_member(node: Node, name: str) -> None:
+    members = {member.name for member in node.members()}
     if name not in members:
         raise NotFound(
             f"there is no node {name[:64]!a}; the nodes are {', '.join(sorted(members))}"
         )
-    return members[name]
 
 
 async def _send(

@@ -12,7 +12,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API
 
 MONITORING = ("/health", "/metrics", "/api/cluster/")
-LOCAL_WHILE_UNMIGRATED = ("/cluster/", "/health/", "/tasks/", "/jobs/", "/backup/")
+LOCAL_WHILE_UNMIGRATED = ("/whoami/", "/cluster/", "/health/", "/tasks/", "/jobs/", "/backup/")
 """The other commands depend on indexes that the migration fills."""
 ALLOWED_ON_COPY = frozenset(
     {

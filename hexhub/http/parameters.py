@@ -9,15 +9,13 @@ import difflib
 from collections.abc import Iterator
 
 from hexhub.errors import BadParameter, BadRequest
+from hexhub.formats.configuration import booleans
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 
 DRY_RUN = ("dry_run", "plan")
 """Synonyms for a preview."""
-_BOOLEANS = {
-    **dict.fromkeys(("true", "1", "yes", "on", ""), True),
-    **dict.fromkeys(("false", "0", "no", "off"), False),
-}
+_BOOLEANS = booleans.WORDS | {"": True}
 _OTHER_TOOLS = {
     "dry_run": ("dry", "preview", "noop", "whatif", "simulate", "validateonly", "checkonly"),
     "org": ("tenant", "team", "owner", "namespace", "scope"),

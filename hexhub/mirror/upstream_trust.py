@@ -21,11 +21,9 @@ class UpstreamTrust:
         self,
         settings: Callable[[], UpstreamSettings],
         load_key: Callable[[], RSAPublicKey] | None,
-        members_support_tls: Callable[[], bool] = lambda: False,
     ) -> None:
         self._settings = settings
         self._load_key = load_key
-        self._members_support_tls = members_support_tls
 
     @property
     def has_public(self) -> bool:
@@ -55,5 +53,4 @@ class UpstreamTrust:
             url=url,
             supports_tls=supports_tls,
             wants_tls=self._settings().wants_tls,
-            members_support_tls=self._members_support_tls,
         )

@@ -189,7 +189,8 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
             )
         except Stopped:
             return
-        await stack.enter_async_context(saved_lists(hub, config.data_dir))
+        if not hub.state.is_unmigrated:
+            await stack.enter_async_context(saved_lists(hub, config.data_dir))
         stack.push_async_callback(frontend.metrics.node.close)
         hub.findings.meter.count_requests = frontend.metrics.count_requests
         public = public_site(config, hub, frontend.metrics, log)

@@ -264,7 +264,7 @@ class StateWatcher:
 
 
 def _decode(other: OtherCluster) -> HubAnnouncement:
-    """A release before 0.5.0 sends no report."""
+    """A node that has not opened its hub yet sends no report."""
     try:
         return msgspec.msgpack.decode(other.report, type=HubAnnouncement)
     except msgspec.DecodeError:

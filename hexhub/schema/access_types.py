@@ -40,12 +40,8 @@ else:
 class PermissionType:
     """The form of one permission. `domain/accounts/permissions.py` decides what it grants."""
 
-    purpose: str
-    """Completes the message "Cannot enable"."""
     resource: Literal["ORGANIZATION", "REPOSITORY/NAME"] | tuple[str, ...]
     """The form of a required resource, or the values of an optional one."""
-    first_schema: int = 1
-    """No key receives it before the data has this schema, because older members mishandle it."""
     is_requestable: bool = True
     """False if only the hub adds it to a key."""
 
@@ -57,21 +53,21 @@ class PermissionType:
 
 
 PERMISSION_TYPES: Mapping[Domain, PermissionType] = {
-    "api": PermissionType("API access", ("read", "write")),
-    "package": PermissionType("API writes to one package", "REPOSITORY/NAME"),
-    "releases": PermissionType("publish-only keys", (), first_schema=5),
-    "repositories": PermissionType("fetching from all organizations", ()),
-    "repository": PermissionType("fetching from one organization", "ORGANIZATION"),
-    "fetch": PermissionType("keys for named packages", "REPOSITORY/NAME", first_schema=5),
-    "docs": PermissionType("reading private documentation", "ORGANIZATION"),
-    "mcp": PermissionType("reading through the MCP server only", ()),
-    "project": PermissionType("uploading a project's lock files", "REPOSITORY/NAME"),
-    "organization": PermissionType("administration by an organization's key", "ORGANIZATION"),
-    "hub": PermissionType("reading and applying hub.yaml", ()),
-    "admin": PermissionType("remote administration", ("read",), first_schema=3),
-    "publish": PermissionType("publishing by a CI job", "REPOSITORY/NAME", is_requestable=False),
-    "feed": PermissionType("a key in a feed's URL", "REPOSITORY/NAME", is_requestable=False),
-    "badge": PermissionType("a key in a badge's URL", "REPOSITORY/NAME", is_requestable=False),
+    "api": PermissionType(("read", "write")),  # API access
+    "package": PermissionType("REPOSITORY/NAME"),  # API writes to one package
+    "releases": PermissionType(()),  # publish-only keys
+    "repositories": PermissionType(()),  # fetching from all organizations
+    "repository": PermissionType("ORGANIZATION"),  # fetching from one organization
+    "fetch": PermissionType("REPOSITORY/NAME"),  # keys for named packages
+    "docs": PermissionType("ORGANIZATION"),  # reading private documentation
+    "mcp": PermissionType(()),  # reading through the MCP server only
+    "project": PermissionType("REPOSITORY/NAME"),  # uploading a project's lock files
+    "organization": PermissionType("ORGANIZATION"),  # administration by an organization's key
+    "hub": PermissionType(()),  # reading and applying hub.yaml
+    "admin": PermissionType(("read",)),  # remote administration
+    "publish": PermissionType("REPOSITORY/NAME", is_requestable=False),  # publishing by a CI job
+    "feed": PermissionType("REPOSITORY/NAME", is_requestable=False),  # a key in a feed's URL
+    "badge": PermissionType("REPOSITORY/NAME", is_requestable=False),  # a key in a badge's URL
 }
 REQUESTABLE_DOMAINS: tuple[Domain, ...] = tuple(
     name for name, each in PERMISSION_TYPES.items() if each.is_requestable

@@ -7,8 +7,9 @@ from typing import dataclass_transform
 import msgspec
 
 from cluster import Schema
+from hexhub import OLDEST_SUPPORTED
 
-schema = Schema(number=11, oldest_live=10, oldest_live_version="0.11.0")
+schema = Schema(number=11, oldest_live=10, oldest_live_version=OLDEST_SUPPORTED)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -14,7 +14,6 @@ from cluster import ClusterError, View
 from hexhub.derived import invalidation, table_scans
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations.sources import NotAllowed, inaccessible_repositories, require_allowed
 from hexhub.errors import (
     BadRequest,
@@ -55,8 +54,6 @@ LFS = ".git/info/lfs/"
 STALE = "-/STALE-COPY-of-a-private-or-deleted-repository/"
 """Git prints the target of a redirect as a warning. A fetch without new commits has no other
 way to show a message."""
-STALE_SCHEMA = SCHEMA_OF_RELEASE["0.6.0"]
-"""Older members do not serve that path."""
 CATCH_UP_S = 1.0
 LOCKED_REPOSITORIES_MAX = 50
 CACHED_FOR_S = 3600
@@ -152,11 +149,7 @@ async def _list_refs(call: Call, url: OutboundUrl) -> StreamResponse:
             raise Forbidden("This mirror is read-only. Push to the origin.")
         row = await repositories.get(url)
         is_warned = call.path["location"].startswith(STALE)
-        if (
-            row.inaccessible_since
-            and not is_warned
-            and call.hub.store.schema_number >= STALE_SCHEMA
-        ):
+        if row.inaccessible_since and not is_warned:
             return _redirect(302, f"/sources/{STALE}{url.location}{LIST_REFS}?service={service}")
         return await _git_response(call, row, None)
     except NeedsCredentials:

@@ -21,14 +21,13 @@ import msgspec
 
 from cluster import ClusterError
 from hexhub.errors import Unavailable
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.storage.member_backends import MemberBucket
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "storage-comparison"
-FIRST_SCHEMA = 4
-"""The schema of the first release that has this service."""
 BUCKET_TIMEOUT_S = 3.0
 EXCHANGE_TIMEOUT_S = 4.0
 PREPARE_TIMEOUT_S = 20.0
@@ -36,7 +35,7 @@ READ_DELAYS_S = (0.0, 0.1, 0.4)
 """Some S3-compatible servers do not return a new key immediately."""
 CONFIRM = b"confirm"
 
-_DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError)
+_DECODE_ERRORS = DECODE_ERRORS
 
 
 class Progress(msgspec.Struct, kw_only=True):

@@ -1,7 +1,5 @@
 """Upgrades members, and waits for the migration."""
 
-from contextlib import suppress
-
 from hexhub.schema import schema
 from tests.support.node import ROOT
 from tests.support.polling import until
@@ -16,16 +14,9 @@ def upgrade(node, members):
 
 
 def wait_for_migration(members):
-    """A node that waited for the migration closes its control socket while it reopens."""
     until(
         lambda: all(
-            node.state().get("state") != "unmigrated" and _schema_of(node) == schema.number
-            for node in members
+            node.operator("GET", "/cluster")["schema"] == schema.number for node in members
         ),
         "the data is migrated",
     )
-
-
-def _schema_of(node):
-    with suppress(OSError):
-        return node.operator("GET", "/cluster")["schema"]

@@ -55,7 +55,10 @@ def assert_serves_no_client(node, key):
     )
     refused = node.try_command("user", "disable", "nils")
     assert all(each in refused.text for each in BOTH_WAYS), refused.text
-    assert {each["name"] for each in node.operator("GET", "/tasks")} <= {"migration", "storage_backfill"}
+    assert {each["name"] for each in node.operator("GET", "/tasks")} <= {
+        "migration",
+        "storage_backfill",
+    }
 
 
 def assert_equal_data(members, names=()):
@@ -67,7 +70,7 @@ def assert_equal_data(members, names=()):
 
 def assert_equal_tables(node):
     report = node.operator("POST", "/tables/check")
-    assert [each["status"] for each in report["members"]] == ["ok"] * 3, report
+    assert (report["comparison"], len(report["digests"])) == ("equal", 3), report
 
 
 @pytest.mark.parametrize("release", releases.ALL, ids=releases.label)
@@ -105,7 +108,7 @@ def test_a_refused_rolling_upgrade_loses_nothing(tmp_path, outcome):
         for node in (first, last):
             until(lambda n=node: refusal in n.try_command("cluster", "status").text, refusal)
         waited = first.try_command("cluster", "status", "--wait", "--timeout", "1")
-        assert (waited.returncode, BOTH_WAYS[0] in waited.text) == (6, True), waited.text
+        assert (waited.code, BOTH_WAYS[0] in waited.text) == (6, True), waited.text
         last.must_publish(package("meanwhile"), key)
 
         install([second], ROOT)  # the operator ignores the error
@@ -134,8 +137,8 @@ def test_removing_a_lost_voter_ends_the_wait(tmp_path, release):
         install(members.nodes, ROOT)
         first = members.nodes[0]
         wait_until_held(first)
-        until(lambda: first.state().get("quorum"), "a leader")
-        assert f"waits for {lost.name}" in first.try_command("cluster", "status").text
+        waits = f"waits for {lost.name}"
+        until(lambda: waits in first.try_command("cluster", "status").text, waits)
         first.command("cluster", "remove", lost.name)
         wait_for_migration(members)
         assert_equal_data(members)
@@ -149,7 +152,9 @@ def test_a_lone_survivor_recovers(tmp_path):
         install([survivor], ROOT)
         wait_until_held(survivor)
         assert survivor.stop() == 0
-        survivor.command("cluster", "recover", "--yes")
+        survivor.command(
+            "cluster", "recover", "--discard-others", *(n.name for n in members.others(survivor))
+        )
         survivor.start()
         until(lambda: survivor.healthy_among(1), "the survivor serves")
         check(survivor)

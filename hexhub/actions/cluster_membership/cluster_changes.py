@@ -30,7 +30,7 @@ import structlog
 
 from cluster import ClusterError, DiskFull, DiskReadOnly, NoLeader, NotJoined, OutcomeUnknown
 from hexhub.actions.cluster_membership import storage_sharing
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.operations.member_settings import Loosened, find_loosened
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
 from hexhub.health import membership
@@ -128,7 +128,7 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
     await hub.store.barrier()
     voter_ids, before = node.voter_ids, {member.name for member in node.voters()}
     after = before | {change.name} if change.action == "promote" else before - {change.name}
-    _validate(hub, change, before, after)
+    _validate(hub, change, after)
     if after == before and not change.removes:
         return Outcome()
     await _check_quorum(hub, change)
@@ -174,16 +174,13 @@ def _find_loosened(hub: Hub, change: MemberChange, voters: set[str]) -> list[Loo
     return find_loosened(published, published.rows.keys() - departing, voters)
 
 
-def _validate(hub: Hub, change: MemberChange, before: set[str], after: set[str]) -> None:
+def _validate(hub: Hub, change: MemberChange, after: set[str]) -> None:
     node, name = hub.node, change.name
     removable = node.removable_names() if change.removes else ()
     if name not in (*(member.name for member in node.members()), *removable):
         raise NotFound(f"no cluster member named {name}")
     if change.action == "remove" and name == node.settings.name:
         raise StateConflict(f"{name} is this node: use hexhub cluster leave to remove it")
-    if not change.removes and after != before:
-        with hub.store.view() as view:
-            cluster_version.require(view, "0.3.0", "read replicas")
     if not after:
         other = "a replica" if change.removes else "another member"
         raise StateConflict(f"{name} is the only voter: promote {other} first")

@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from hexhub.domain.core import audit
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
 
@@ -53,7 +54,7 @@ async def _record(hub: Hub) -> None:
             request = msgspec.json.decode(
                 await asyncio.to_thread(path.read_bytes), type=JoinRequest
             )
-        except (msgspec.DecodeError, UnicodeDecodeError):  # truncated by a power loss
+        except DECODE_ERRORS:  # truncated by a power loss
             request = JoinRequest()
         params = {
             "member": node.settings.name,

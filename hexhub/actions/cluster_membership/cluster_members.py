@@ -12,6 +12,7 @@ from hexhub.actions.cluster_membership import cluster_join_audit
 from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
+from hexhub.formats.text.plurals import pluralize
 from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
@@ -49,7 +50,8 @@ def state(
         "applied": seen.applied,
         "commit": seen.commit,
         "members": members,
-        "blobs_behind": behind,
+        "pending_objects": behind,
+        "blobs_behind": behind,  # deprecated, like `waits_for`
     }
     if insider:
         value |= {
@@ -61,6 +63,7 @@ def state(
             "next_step": own.next_step,
             "drained": node.drained,
             "schema": node.store.schema_number,
+            "waiting_for": waiting_reason(seen),
             "waits_for": waiting_reason(seen),
             "refused": seen.refused,
             "suspended": seen.suspended,
@@ -105,7 +108,7 @@ def waiting_reason(seen: Status) -> str:
         return f"{seen.waits_for}; {RENAME_ADVICE}"
     if not seen.lacks:
         return seen.waits_for
-    more = f"{seen.lacks} more node{'s' if seen.lacks > 1 else ''}"
+    more = pluralize(seen.lacks, "more node")
     return f"{more}; set HEXHUB_CLUSTER_EXPECT=1 to run a single node"
 
 

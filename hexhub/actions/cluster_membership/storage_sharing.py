@@ -6,7 +6,6 @@ from hexhub.errors import StateConflict
 from hexhub.hub import Hub
 from hexhub.services.object_copying.storage_sharing import MISMATCH, MemberStatus, Problem
 from hexhub.storage.backends import layers_of
-from hexhub.storage.bucket_comparison import FIRST_SCHEMA
 from hexhub.storage.peers.storage import PeerStorage
 
 
@@ -50,7 +49,7 @@ def disk_for_member_change(hub: Hub, *, leaving: bool) -> PeerStorage | None:
 async def unverified_members(hub: Hub) -> list[MemberStatus]:
     """Test the members, and return those that are not known to share this node's storage.
 
-    Older members cannot be tested. A node whose own storage is wrong returns none.
+    A node whose own storage is wrong returns none.
     """
     if hub.files.migration is None:
         return []
@@ -59,8 +58,7 @@ async def unverified_members(hub: Hub) -> list[MemberStatus]:
         await sharing.check()  # a member that has just joined has no result yet
     if sharing.problem():
         return []
-    current = {each.name for each in hub.node.members() if each.schema >= FIRST_SCHEMA}
-    return [m for m in sharing.members() if m.sharing != "verified" and m.name in current]
+    return [m for m in sharing.members() if m.sharing != "verified"]
 
 
 def health(hub: Hub) -> dict[str, object]:

@@ -45,7 +45,7 @@ def require(hub: Hub, name: str) -> OpenUpstream:
 
 
 async def add(hub: Hub, origin: Origin, name: str, request: Request) -> Outcome:
-    """Test an upstream and add it. Raises Invalid, MemberTooOld."""
+    """Test an upstream and add it. Raises Invalid."""
     with hub.store.view() as view:
         upstreams.validate_new(view, name)
         upstreams.require_organization(view, (request.organization or "").lower())

@@ -13,7 +13,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
-from hexhub.domain.core import change_notices, cluster_version
+from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import NoticeKind
 from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
 from hexhub.domain.rules import precedence
@@ -125,14 +125,6 @@ def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
         )
 
 
-def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None:
-    """Warn if a rule blocks a package only on the members that ignore letter case."""
-    with hub.store.view() as view:
-        is_upgraded = cluster_version.all_members_run(view, "0.7.0")
-    if not is_upgraded and not precedence.names_exactly(rule, name):
-        match.warn(f"Members before 0.7.0 still serve {name}. Add a rule with that letter case")
-
-
 def _warn_of_allowlist(hub: Hub, match: Match, rule: Rule, planned: Sequence[Rule]) -> None:
     """Warn if plain `allow` rules admit the packages, so that no automatic rule has an effect."""
     stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
@@ -233,7 +225,6 @@ async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule
         )
     else:
         target = targets[0]
-        warn_of_older_members(hub, match, rule, target.name)
         if (
             rule.requirement
             and len(targets) == 1

@@ -62,7 +62,6 @@ async def explain(
             likely, match = match.suggestions, Match()
             match.warn(f"{title} {UNCONFIRMED[lookup]}", likely)
     if verdict.refused and verdict.rule is not None and lookup is not Lookup.NOT_FOUND:
-        rule_effects.warn_of_older_members(hub, match, verdict.rule, name)
         rule_effects.warn_of_client_caches(hub, match, verdict.rule)
     if (
         not verdict.refused

@@ -9,12 +9,13 @@ from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
+from cluster.files import sync_directory
 from cluster.lock import LOCK, hold_lock
 from hexhub.backup import catalog
 from hexhub.backup.directory_listing import MARKERS as BACKUP_MARKERS
 from hexhub.backup.incremental.directory_backend import NAMES as INCREMENTAL_NAMES
 from hexhub.backup.restoring.restore import CLUSTER, RESTORING
-from hexhub.storage.disk.local import MARKERS, sync_folder
+from hexhub.storage.disk.local import MARKERS
 
 PREFIX = "replaced-"
 NOT_DATA = frozenset({RESTORING, "run", "lost+found"})
@@ -55,12 +56,12 @@ def set_aside(data_dir: Path, retained: Iterable[Path]) -> Path | None:
     # Once the tables have moved, this marker keeps the node from starting as an empty hub.
     (data_dir / RESTORING).mkdir(mode=0o700, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=PREFIX, dir=data_dir))
-    sync_folder(data_dir)
+    sync_directory(data_dir)
     with _lock(data_dir):
         for entry in entries:
             entry.rename(folder / entry.name)
-    sync_folder(folder)
-    sync_folder(data_dir)
+    sync_directory(folder)
+    sync_directory(data_dir)
     return folder
 
 

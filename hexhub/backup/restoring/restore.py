@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Protocol
 
 from cluster import Node, NodeSettings, View, restore as restore_tables
+from cluster.files import sync_directory
 from hexhub import __version__
 from hexhub.backup import (
     OBJECTS,
@@ -37,7 +38,6 @@ from hexhub.clock import utc_now
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import backend_of
-from hexhub.storage.disk.local import sync_folder
 from hexhub.storage.disk.marker_files import OWNER
 from hexhub.storage.ownership import owner_markers
 from hexhub.storage.ownership.storage_ownership import Backend
@@ -127,7 +127,7 @@ def begin(data_dir: Path) -> Path:
     staging_dir = data_dir / RESTORING
     shutil.rmtree(staging_dir, ignore_errors=True)
     staging_dir.mkdir(parents=True, mode=0o700)
-    sync_folder(data_dir)
+    sync_directory(data_dir)
     return staging_dir
 
 
@@ -160,9 +160,9 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     with contextlib.suppress(FileNotFoundError):
         (target.data_dir / CLUSTER).rmdir()
     (staging_dir / CLUSTER).rename(target.data_dir / CLUSTER)
-    sync_folder(target.data_dir)
+    sync_directory(target.data_dir)
     shutil.rmtree(staging_dir)
-    sync_folder(target.data_dir)
+    sync_directory(target.data_dir)
     return checked
 
 

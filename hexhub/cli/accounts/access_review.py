@@ -9,14 +9,14 @@ from hexhub.cli.framework.node import format_table
 
 SECTIONS = {
     "organizations": ("Organizations", ("name", "role", "groups")),
-    "packages": ("Owned packages", ("name", "level", "through", "command")),
+    "packages": ("Owned packages", ("name", "level", "owning_organization", "command")),
     "keys": ("Personal API keys", ("name", "permissions", "last_used_at", "expires_at")),
     "sessions": ("Sessions", ("kind", "name", "expires_at")),
     "approvals": ("Approvals of staged releases", ("package", "version")),
     "grants": ("Grants created", ("kind", "organization", "name", "command")),
 }
 HEADINGS = {
-    "through": "VIA ORGANIZATION",
+    "owning_organization": "VIA ORGANIZATION",
     "command": "REMOVE WITH",
     "last_used_at": "LAST USED",
     "expires_at": "EXPIRES",
@@ -24,7 +24,7 @@ HEADINGS = {
 
 
 def format_block(account: dict[str, Any]) -> str:
-    """Describe an account's SSO block, if any. A node before 0.11.0 reports none."""
+    """Describe an account's SSO block, if any."""
     since = account.get("blocked_since")
     return f"blocked since {since[:10]}" if since else ""
 
@@ -41,7 +41,7 @@ def format_report(report: dict[str, Any]) -> str:
         rows = [tuple(_cell(field, row.get(field)) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
         parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
-    if orphaned := report.get("orphaned_packages"):  # absent before 0.8.0
+    if orphaned := report["orphaned_packages"]:
         rows = [(row["name"], with_hub(row["next_step"])) for row in orphaned]
         table = format_table(rows, ("NAME", "REASSIGN WITH"))
         parts.append(f"Packages without an active full owner\n{table}")

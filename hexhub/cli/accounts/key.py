@@ -99,7 +99,7 @@ def key_create(
 def _expand_preset(
     preset: str | None, org: str | None, project: str, packages: tuple[str, ...]
 ) -> list[str]:
-    """Return the preset's permissions. Expanding it here also works with hubs of older releases."""
+    """Return the preset's permissions."""
     if (preset == key_presets.PROJECT) != bool(project):
         raise click.UsageError("--preset project and --project NAME must be used together")
     if packages and preset not in (key_presets.PUBLISH, key_presets.FETCH_PACKAGES):
@@ -208,7 +208,7 @@ def key_revoke(
 def _find_key(
     options: Options, text: str, user_name: str | None, org: str | None
 ) -> tuple[dict[str, str], str]:
-    """Return the owner and name of an active key. With an owner, this also works on older hubs."""
+    """Return the owner and name of an active key."""
     identity = key_identity(text)
     if identity and user_name is None and org is None:
         (found,) = options.request("GET", "/keys", query={"id": identity})

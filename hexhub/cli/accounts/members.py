@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 import click
 
 from hexhub.cli.accounts.org import org
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import example
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
 from hexhub.formats.configuration import group_advice
 from hexhub.formats.text.control_characters import for_terminal
-from hexhub.formats.text.shell import format_command
 
 role_option = click.option(
     "--role",
@@ -74,12 +71,8 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
     path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
     value = options.request("DELETE", path)
     text = for_terminal(value.get("not_removed") or f"Removed {username} from {organization}")
-    commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
-        format_command("hexhub key revoke", name, options=f"--org {organization}")
-        for name in value.get("keys_left", ())  # all that a node of an earlier release reports
-    ]
+    commands = [grant["command"] for grant in value.get("remaining_grants", ())]
     commands += [each["command"] for each in value.get("remaining_ownerships", ())]
-    # A node before 0.8.0 does not warn about these.
     warned = {each.rpartition("run: ")[2] for each in value.get("warnings", ())}
     if commands := [each for each in commands if each not in warned]:
         text += "\nTo remove the access that remains:"
@@ -99,10 +92,7 @@ def list_members(options: Options, organization: str, as_json: bool) -> None:
     value = options.request("GET", f"/orgs/{quote_segment(organization)}/members")
     rows = [(row["username"], row["role"], ", ".join(row["groups"])) for row in value]
     text = format_table(rows, ("NAME", "ROLE", "SSO GROUPS"))
-    expected = ()
-    with suppress(Failed):  # older nodes have no pending members
-        expected = options.request("GET", f"/orgs/{quote_segment(organization)}/expected")
-    if expected:
+    if expected := options.request("GET", f"/orgs/{quote_segment(organization)}/expected"):
         rows = [(row["name"], row["role"]) for row in expected]
         text += "\n\n" + format_table(rows, ("PENDING", "ROLE"))
     show(value, as_json, text)

@@ -8,7 +8,6 @@ from typing import Any
 
 import click
 
-from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
@@ -57,11 +56,11 @@ def map_group(options: Options, group: str, right: str | None, admin: bool, as_j
     if wanted is None:
         raise click.UsageError("specify a role such as acme:write, or --admin")
     value = options.request("POST", "/sso/groups", body={"group": group, "right": wanted})
-    show(value, as_json, f"{for_terminal(group)} grants {value['right']}{_people(value)}")
+    show(value, as_json, f"{for_terminal(group)} grants {value['permission']}{_people(value)}")
 
 
 def _people(value: Any) -> str:
-    count = value["people"]
+    count = value["changed_users"]
     return f"; permissions changed for {count} {'user' if count == 1 else 'users'}"
 
 
@@ -71,7 +70,7 @@ def _people(value: Any) -> str:
 def list_groups(options: Options, as_json: bool) -> None:
     """List group mappings."""
     value = options.request("GET", "/sso/groups")
-    rows = [(row["group"], row["right"]) for row in value]
+    rows = [(row["group"], row["permission"]) for row in value]
     show(value, as_json, format_table(rows, ("GROUP", "ROLE")))
 
 
@@ -88,7 +87,7 @@ def remove_group(
     """Remove one or all role mappings of a group."""
     body = {"group": group, "right": _right(right, admin)}
     value = options.request("POST", "/sso/groups/remove", body=body)
-    rights = ", ".join(row["right"] for row in value["removed"])
+    rights = ", ".join(row["permission"] for row in value["removed"])
     show(value, as_json, f"{for_terminal(group)} no longer grants {rights}{_people(value)}")
 
 
@@ -112,7 +111,7 @@ def move(options: Options, earlier: str | None, new_provider: bool, as_json: boo
         result = "must link their accounts to" if new_provider else "now sign in at"
         text = f"The users of {urls} {result} {for_terminal(value['issuer'])}"
         text += "\n" + with_hub(AFTER_REPLACEMENT if new_provider else AFTER_MOVE)
-    if names := ", ".join(value.get("administrators", ())):  # a node before 0.6.0 reports none
+    if names := ", ".join(value.get("administrators", ())):
         advice = with_hub("Map the new provider's group, or run `hexhub user admin NAME`.")
         text += f"\nAdministrators who depend on the replaced provider's groups: {names}. {advice}"
     show(value, as_json, text)
@@ -189,7 +188,6 @@ def _format_revoked(value: Any) -> str:
 @click.argument("duration")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def require(options: Options, duration: str, as_json: bool) -> None:
     """Require a recent SSO confirmation for personal credentials.
 
@@ -223,7 +221,6 @@ def _format_time(text: str) -> str:
 @click.option("--remove", is_flag=True, help="Remove the exemption.")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None:
     """Exempt an account, such as a bot, from the SSO requirement.
 
@@ -235,7 +232,7 @@ def exempt(options: Options, username: str, remove: bool, as_json: bool) -> None
 
 
 def _format_requirement(status: Any) -> Iterator[str]:
-    duration = status.get("requirement", "off")  # a node before 0.10.0 reports none
+    duration = status.get("requirement", "off")
     if is_on := duration != "off":
         yield _describe_requirement(duration)
     elif status.get("first_period_ended"):

@@ -11,10 +11,9 @@ from hexhub.cli.accounts.access_review import format_block, format_report
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.formats.configuration import group_advice
-from hexhub.formats.packages.version import sort_key
 
 
 def _password(from_stdin: bool) -> dict[str, object]:
@@ -66,8 +65,6 @@ def user_list(options: Options, without_2fa: bool, as_json: bool) -> None:
     """List every account."""
     value = options.request("GET", "/users")
     if without_2fa:
-        if any("two_factor" not in row for row in value):
-            raise Failed("this node does not report 2FA: upgrade it to 0.6.0 or later")
         value = [row for row in value if not row["two_factor"]]
     rows = [
         (
@@ -229,21 +226,6 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
 
-def _warn_of_older_node(options: Options, name: str) -> list[str]:
-    """Before 0.8.0, a suspension ends with its account. Before 0.3.0, the route is missing."""
-    suspended = {row["username"] for row in options.request("GET", "/users") if row["disabled"]}
-    if name.lower() not in suspended:
-        return []
-    with options.open("GET", "/whoami", check=False) as response:
-        if response.status == 200 and sort_key(response.json()["version"]) >= sort_key("0.8.0"):
-            return []
-    warning = (
-        f"{name} is suspended, which ends with the account on a node before 0.8.0. If the user can "
-        "still sign in at an SSO provider, they can create a new account: deactivate them there first."
-    )
-    return [warning]
-
-
 @user.command("delete")
 @click.argument("name")
 @as_json
@@ -254,12 +236,9 @@ def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None
     # Fail before prompting if the user is unknown.
     options.request("GET", "/keys", query={"user": name})
     what = f"the account {name} (the username cannot be reused)"
-    warnings = _warn_of_older_node(options, name)
-    if not consent.confirm(what, as_json, asks_always=True, warnings=warnings):
+    if not consent.confirm(what, as_json, asks_always=True):
         return
     value = options.request("POST", f"/users/{quote_segment(name)}/delete")
-    if warnings and consent.yes:
-        value.setdefault("warnings", []).extend(warnings)
     show(value, as_json, f"Deleted user {name}")
 
 

@@ -107,17 +107,17 @@ def show_changes(value: Any, as_json: bool) -> None:
 
 
 def _line(change: dict[str, Any]) -> str:
-    if change["part"].startswith("rule "):
+    if change["item"].startswith("rule "):
         change = _with_rule_names(change)
-    line = f"{change['sign']} {change['part']}"
-    if change["sign"] == "~":
+    line = f"{change['operation']} {change['item']}"
+    if change["operation"] == "~":
         before, after = change["before"], change["after"]
         # Only its unchanged claims identify a publisher among those of its package.
-        if isinstance(after, dict) and before and not change["part"].startswith("publisher "):
+        if isinstance(after, dict) and before and not change["item"].startswith("publisher "):
             return f"{line}: {', '.join(_changed_fields(before, after))}"
         return f"{line}: {_value(before)} -> {_value(after)}"
     value = change["after"]
-    if change["sign"] == "-" and change["part"].startswith("publisher "):
+    if change["operation"] == "-" and change["item"].startswith("publisher "):
         value = change["before"]  # A package can have several publishers.
     return line if value is None else f"{line}: {_value(value)}"
 
@@ -134,11 +134,11 @@ def _changed_fields(before: dict[str, Any], after: dict[str, Any]) -> Iterator[s
 
 def _with_rule_names(change: dict[str, Any]) -> dict[str, Any]:
     """Spell a rule as users type it. JSON output has the stored ID."""
-    kind, repository, id = change["part"].split(" ", 2)
+    kind, repository, id = change["item"].split(" ", 2)
     lines = {
         key: rule_names.display_name(change[key]) for key in ("before", "after") if change[key]
     }
-    return change | lines | {"part": f"{kind} {repository} {rule_names.display_name(id)}"}
+    return change | lines | {"item": f"{kind} {repository} {rule_names.display_name(id)}"}
 
 
 def _value(value: object) -> str:

@@ -15,6 +15,7 @@ from hexhub.cli.framework.groups import Command, example
 from hexhub.cli.framework.node import Options
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.cli.framework.targets import URL
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.network import mcp as protocol
 from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge, read
 
@@ -52,7 +53,7 @@ async def _forward_message(client: Client, access: PackageAccess, line: bytes) -
     """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return _error(None, -32700, "not JSON")
     headers = {"Content-Type": "application/json", **_headers(message)}
     if secret := access.key:
@@ -89,7 +90,7 @@ def _headers(message: dict[str, Any]) -> dict[str, str]:
 def _error_message(body: str) -> str:
     try:
         return str(msgspec.json.decode(body, type=dict[str, Any]).get("message", ""))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return body[:200]
 
 

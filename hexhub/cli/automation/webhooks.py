@@ -98,10 +98,10 @@ def list_hooks(options: Options, org: str, as_json: bool) -> None:
     rows = [
         (
             row["id"],
-            row["address"],
+            row["url"],
             row["format"],
             " ".join(row["events"]),
-            row["off_because"] or "on",
+            row["disabled_reason"] or "on",
         )
         for row in value
     ]
@@ -218,7 +218,7 @@ def remove(options: Options, id: str, org: str, as_json: bool, consent: Consent)
     if found is None:
         where = org or "the hub (use --org for an organization's webhook)"
         raise Failed(f"there is no webhook {id} of {where}", ExitCode.NOT_FOUND)
-    if not consent.confirm(f"the webhook to {found['address']}", as_json):
+    if not consent.confirm(f"the webhook to {found['url']}", as_json):
         return
     value = options.request("DELETE", f"/hooks/{quote_segment(id)}", query=_organization_query(org))
     show(value, as_json, f"Removed webhook {id}")

@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.formats.text.control_characters import for_terminal
-
-UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 
 
 class Failed(Exception):
@@ -40,22 +35,3 @@ class ConnectionFailed(Failed):
 
 class NotConnected(ConnectionFailed):
     """No connection was established, so the request was not sent."""
-
-
-def is_unknown_route(error: Failed) -> bool:
-    """Whether a route is missing, on a hub before 0.4.0. The newer routes explain their 404s."""
-    return error.exit_code == ExitCode.NOT_FOUND and str(error) == "not found"
-
-
-@contextmanager
-def explain_unknown_route(release: str = "0.4.0") -> Iterator[None]:
-    """Replace the bare "not found" of an older hub with the reason and the next step."""
-    try:
-        yield
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        raise Failed(
-            f"this node's version lacks this feature: upgrade the hub to {release} or later",
-            ExitCode.NOT_FOUND,
-        ) from None

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import secrets
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, BinaryIO, TypeVar
@@ -38,22 +37,14 @@ class Upload:
             yield chunk
 
 
-@contextmanager
-def replacing(target: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
+def replacing(target: Path, mode: int = 0o600) -> AbstractContextManager[BinaryIO]:
     """Yield a temporary file that replaces `target` only if the block succeeds."""
-    from cluster.files import rename_durably  # only here: importing `cluster` is slow
+    from cluster import files  # only here: importing `cluster` is slow
 
     if target.exists() and not target.is_file():
         raise OSError(f"{target} is not a regular file")
     partial = target.with_name(f"{target.name}.{secrets.token_hex(4)}.part")
-    try:
-        with open(partial, "xb", opener=lambda path, flags: os.open(path, flags, mode)) as file:
-            yield file
-            file.flush()
-            os.fsync(file.fileno())
-        rename_durably(partial, target)
-    finally:
-        partial.unlink(missing_ok=True)
+    return files.replacing(target, partial, mode)
 
 
 def save(target: Path, pieces: Iterable[bytes], verify: Callable[[Path], T]) -> tuple[int, T]:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from urllib.parse import quote, urlsplit
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
+from hexhub.formats.network import ip_addresses
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
 HOST = re.compile(r"[a-z0-9._:-]+")
@@ -39,11 +39,7 @@ def normalize_url(text: str) -> str:
 
 def is_loopback(url: str) -> bool:
     """Whether the URL refers to this machine, decided without trusting DNS."""
-    host = urlsplit(url).hostname or ""
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+    return ip_addresses.is_loopback(urlsplit(url).hostname or "")
 
 
 def require_encryption(url: str, *, allow_http: bool) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from hexhub.cli.common.hub_version import release_order
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.monitoring.findings.finding import Finding
@@ -45,11 +45,6 @@ def _first_release(options: Options) -> tuple[int, ...]:
         return release_order(read_state(options).get("first_release", ""))
     except Failed:
         return ()
-
-
-def release_order(release: str) -> tuple[int, ...]:
-    """A sort key for version numbers."""
-    return tuple(map(int, re.findall(r"\d+", release)))
 
 
 def list_outstanding(found: list[Finding]) -> dict[str, list[Finding]]:

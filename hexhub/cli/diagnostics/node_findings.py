@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import ConnectionFailed, is_unknown_route
+from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_trust_store
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.cluster_state import read_state
@@ -59,7 +59,7 @@ def _request_public_port(options: Options) -> tuple[list[Finding], list[Finding]
 
 
 def _request_list(options: Options) -> list[Finding] | None:
-    """Return None for a node that is stopped, starting or older than 0.8.0."""
+    """Return None for a node that is stopped or starting."""
     deadline = time.monotonic() + RENEWAL_S
     with suppress(Failed):
         value = options.request("GET", "/findings", query={"renew": "true"})
@@ -98,7 +98,7 @@ def _read(options: Options, route: str) -> Any:
 def _probe_members(options: Options) -> dict[str, Any]:
     """Have every member run its probes, because an idle one has not noticed its failures."""
     state, deadline = read_state(options), time.monotonic() + PROBES_S
-    if "problems" in state:  # a release before 0.7.0 has no probes
+    if "problems" in state:  # a starting node has no probes
         state = read_state(options, probe=True)
     while state.get("unchecked_members") and time.monotonic() < deadline:
         time.sleep(POLL_S)
@@ -115,8 +115,6 @@ def _report_error(
         return found
     skipped.add(check.about)
     failure = check.report_failure(str(error))
-    if is_unknown_route(error):
-        failure = check.report_failure("this node's version lacks this check", "upgrade the node")
     if options.is_remote:
         return [failure]
     if check.about == trust_store.ABOUT:

@@ -64,7 +64,7 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
     except Failed as error:
         return "disabled" if error.exit_code == ExitCode.INVALID else f"unknown: {error}"
     cached, upstream = (
-        size(sum(each["bytes"] for each in stats.get("stored", stats["kept"]).values())),
+        size(sum(each["bytes"] for each in stats["stored"].values())),
         stats["upstream"],
     )
     states = [f"{each.title}." for each in found if each.cause.startswith("upstream")]

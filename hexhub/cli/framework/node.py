@@ -17,6 +17,7 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed as Failed
+from hexhub.cli.common.hub_version import VersionCheck
 from hexhub.cli.common.local_node import LocalNode, Shell, any_node_exists, select_node
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.common.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
@@ -106,11 +107,11 @@ class Options:
     def transport(self) -> Transport:
         """The transport to the operator routes of the selected hub or the local node."""
         if not self.is_remote:
-            return SocketTransport(self.node_dir)
+            return VersionCheck(SocketTransport(self.node_dir))
         from hexhub.cli.remote.admin_transport import AdminTransport
         from hexhub.cli.remote.cluster_transport import ClusterTransport
 
-        return ClusterTransport(AdminTransport(self.hub_client), self.node)
+        return ClusterTransport(VersionCheck(AdminTransport(self.hub_client)), self.node)
 
     @property
     def target_node(self) -> str | None:

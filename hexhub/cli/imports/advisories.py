@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports.report import DIFFERENCE_ADVICE, ImportReport
 from hexhub.cli.imports.target import Target
@@ -34,8 +33,7 @@ async def import_advisories(
     except Failed as error:
         if error.aborts_batch:
             raise
-        advice = "upgrade the hub to 0.6.0 or later"
-        report.skipped[file] = advice if is_unknown_route(error) else str(error)
+        report.skipped[file] = str(error)
     # Other problems are those of the original record, such as an entry without versions.
     if skipped := [each for each in problems if " skipped: " in each]:
         report.skipped[file] = "; ".join(skipped)

@@ -99,9 +99,7 @@ def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
     for release in omitted_releases(expected, hub):
         yield from compare_retirement(expected, release, hub)
     if hub.releases:
-        for each in compare_owners(expected, hub):
-            if not hub.limited or (each.part == "owner" and not each.fixable):
-                yield each
+        yield from compare_owners(expected, hub)
 
 
 def is_same_release(release: SourceRelease, found: HubRelease | None) -> bool:
@@ -128,8 +126,6 @@ def _compare_tarball(release: SourceRelease, hub: HubPackage) -> Difference | No
         return Difference("release", version, text, Resolution.OPERATOR)
     if found is None:
         return Difference("release", version, "is missing on the hub", Resolution.IMPORT)
-    if hub.limited and release.outer is None:
-        return None  # The import uploads this tarball again, and the hub compares it.
     if not is_same_release(release, found):
         return Difference("release", version, OTHER_CHECKSUM, Resolution.OPERATOR)
     if found.outer in hub.missing_objects:
@@ -161,7 +157,7 @@ def _compare_state(expected: Expected, version: str, hub: HubPackage) -> Iterato
         yield Difference("release", version, text, Resolution.NONE)
     elif fact.checksum != found.outer and not has_files:
         yield Difference("release", version, OTHER_CHECKSUM, Resolution.OPERATOR)
-    elif fact.blocked is not None and found.blocked is False:
+    elif fact.blocked is not None and not found.blocked:
         text = f"is blocked in the source ({fact.blocked}), but not on the hub: set the same rules"
         yield Difference("block", version, text, Resolution.OPERATOR)
 
@@ -171,7 +167,7 @@ def compare_dependencies(release: SourceRelease, hub: HubPackage) -> Iterator[Di
     version = release.version
     if (found := hub.releases.get(version)) is None:
         return
-    if found.inner and (absent := release.dependencies.keys() - found.dependencies.keys()):
+    if absent := release.dependencies.keys() - found.dependencies.keys():
         text = f"the registry lists {', '.join(sorted(absent))}, but the tarball does not"
         yield Difference("dependencies", version, text, Resolution.OPERATOR)
     # rebar3's public dependencies look like this in a registry that mix built.
@@ -198,11 +194,11 @@ def compare_docs(expected: Expected, version: str, hub: HubPackage) -> Iterator[
         return
     changed = version in hub.changes.docs
     if wanted == NO_DOCS:
-        if found.has_docs:
+        if found.docs:
             yield Difference("docs", version, "on the hub only", Resolution.OPERATOR)
-    elif not found.has_docs:
+    elif not found.docs:
         yield _unless_changed("docs", version, "missing on the hub", changed=changed)
-    elif found.docs_checksum not in (wanted, None):
+    elif found.docs != wanted:
         yield _unless_changed("docs", version, "the hub has another archive", changed=changed)
     elif wanted in hub.missing_objects:
         yield Difference("docs", version, LOST, Resolution.IMPORT)
@@ -221,8 +217,6 @@ def compare_retirement(
         elif found.retired:
             yield Difference("retirement", version, "retired on the hub only", Resolution.OPERATOR)
         return
-    if found.retired and found.reason is None:
-        return  # a hub before 0.4.0 reports no reason
     reason, message = release.retirement
     if found.reason != reason or found.message not in (message, message or PLACEHOLDER):
         text = (
@@ -275,4 +269,4 @@ def _may_transfer(expected: Expected, hub: HubPackage) -> bool:
     """A transfer removes all owners, so the import must be able to add each of them again."""
     users = (expected.owners or {}).keys() - expected.organizations
     is_restorable = hub.owners.keys() <= {*users, hub.changes.stand_in}
-    return is_restorable and not (hub.limited or hub.changes.owners)
+    return is_restorable and not hub.changes.owners

@@ -10,7 +10,6 @@ from pathlib import Path
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports.advisories import import_advisories
 from hexhub.cli.imports.report import ImportReport
@@ -146,8 +145,7 @@ class FactsImport:
         except Failed as error:
             if error.aborts_batch:
                 raise
-            advice = "the hub cannot tell whether it is outdated: upgrade the hub to 0.7.0 or later"
-            self._report.unverified[FACTS_FILE] = advice if is_unknown_route(error) else str(error)
+            self._report.unverified[FACTS_FILE] = str(error)
 
     async def finish(self, names: Collection[str]) -> None:
         """Report the advisories and packages that the comparison of the packages did not cover."""

@@ -14,6 +14,8 @@ from pathlib import Path
 
 import msgspec
 
+from hexhub.formats.decoding import DECODE_ERRORS
+
 AGE_MAX_S = 6 * 3600
 
 Entry = tuple[float, str, dict[str, str] | str]
@@ -32,7 +34,7 @@ class Journal:
         self._path = base / "hexhub" / f"import-{name}.jsonl"
         self.owners: dict[str, dict[str, str]] = {}
         self.docs: dict[str, str] = {}
-        with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
+        with suppress(OSError, *DECODE_ERRORS):
             for line in self._path.read_bytes().splitlines():
                 moment, subject, value = msgspec.json.decode(line, type=Entry)
                 if not 0 <= time.time() - moment < AGE_MAX_S:

@@ -6,7 +6,7 @@ import json
 import tarfile
 from collections import defaultdict
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 from hexhub.cli.common.exit_codes import ExitCode
@@ -15,6 +15,7 @@ from hexhub.cli.imports import source
 from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
 from hexhub.domain.core.typed_names import abbreviate
+from hexhub.formats.text.times import parse_utc
 from hexhub.schema import PUBLIC
 
 TABLES = ("users.json", "owners.json", "releases.json")
@@ -164,7 +165,6 @@ def _retirement(row: dict[str, Any]) -> tuple[str, str | None] | None:
 
 def _date(row: dict[str, Any]) -> datetime | None:
     try:
-        moment = datetime.fromisoformat(str(row.get("inserted_at")))
+        return parse_utc(str(row.get("inserted_at")))
     except ValueError:
         return None
-    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)

@@ -64,10 +64,6 @@ UNCHECKED = (
     "the upstream was unavailable, so an imported package may hide one of its packages: "
     "when it is back, run `hexhub package clashes`"
 )
-LIMITED = (
-    "a hub before 0.4.0 cannot report dependency repositories, retirement reasons, owners or "
-    "docs checksums: upgrade it, and run this again"
-)
 
 
 class Pipeline:
@@ -216,8 +212,6 @@ class Pipeline:
             repository=self._target.repository,
             facts=facts,
         )
-        if hub.limited:
-            self._report.unverified["hub"] = LIMITED
         if hub.changes.moved_to and not hub.releases and (found or (facts and facts.is_published)):
             text = f"was moved to {hub.changes.moved_to} on the hub, which an import does not undo"
             self._report.differences[name] = text
@@ -329,7 +323,7 @@ class Pipeline:
             counts["release there"] += 1
         elif found is None and version in hub.changes.reverted:
             return False
-        elif found and not same and (release.outer or (release.inner and found.inner)):
+        elif found and not same and (release.outer or release.inner):
             self._report.skipped[release.file] = "version: already exists with different content"
             return False
         elif not await self._upload_tarball(expected, release, hub):
@@ -377,13 +371,8 @@ class Pipeline:
             "inner": release.inner,
             "published_at": release.published_at.isoformat() if release.published_at else None,
             "user": self._select_publisher(expected),
+            "dependencies": _format_dependencies(release),
         }
-        if hub.limited:
-            own = self._target.repository
-            private = (name for name, source in release.dependencies.items() if source == own)
-            query["private_dependencies"] = " ".join(private)
-        else:
-            query["dependencies"] = _format_dependencies(release)
         sent = {key: value for key, value in query.items() if value}
         response = await self._upload("release", release.file, body, sent)
         if response and response["state"] == "would be imported":
@@ -448,8 +437,6 @@ class Pipeline:
             username = difference.key
             if username in self._organizations:
                 continue
-            if hub.limited and username in hub.owners:
-                continue  # That hub can only add an owner.
             body: dict[str, object] = {"username": username}
             if difference.part == "owner":
                 if difference.fixable and (problem := self._owner_problem(username, owners)):

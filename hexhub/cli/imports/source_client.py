@@ -38,6 +38,8 @@ from hexhub.cli.imports.source import (
 from hexhub.config.values import http_url
 from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
 from hexhub.formats.crypto import signing_key
+from hexhub.formats.decoding import DECODE_ERRORS
+from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.repository import envelope, registry
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
 from hexhub.mirror.client import refusal_messages, response_info
@@ -265,7 +267,7 @@ class SourceClient:
             raise Unverifiable(f"the source's API returned {status}")
         try:
             return msgspec.json.decode(body, type=shape)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except DECODE_ERRORS:
             raise Unverifiable("the source's API returned an unexpected response") from None
 
     async def owners(self, name: str) -> dict[str, str]:
@@ -444,17 +446,12 @@ async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped
         # Some servers label a gzip file as an encoding of its content.
         if gzipped and zlib.decompressobj(envelope.GZIP).decompress(body, 2) != GZIP_MAGIC:
             return body
-        inflate = zlib.decompressobj(envelope.GZIP)
-        body = inflate.decompress(body, size_max + 1)
-        if len(body) > size_max:
-            raise http_client.TooLarge
-        if not inflate.eof:
-            raise zlib.error
-        return body
+        too_big = f"more than {size_max} bytes"
+        return b"".join(inflate([body], size_max=size_max, too_big=too_big, allow_trailing=True))
     except http_client.TooLarge:
         raise Malformed(f"{response.url.path} is more than {size_max} bytes") from None
-    except zlib.error:
-        raise Malformed(f"{response.url.path} has an invalid gzip encoding") from None
+    except (zlib.error, Malformed) as error:
+        raise Malformed(f"{response.url.path} has an invalid gzip encoding: {error}") from None
 
 
 @asynccontextmanager

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import asdict
 from typing import Any
 
 import msgspec
 
-from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import is_unknown_route
-from hexhub.cli.framework.node import Failed, Options, quote_segment
-from hexhub.cli.imports.old_hub import OldHubLog
+from hexhub.cli.framework.node import Options, quote_segment
 from hexhub.formats.repository.export_facts import PackageFacts
 from hexhub.schema import PUBLIC, Quota
 
@@ -21,26 +17,17 @@ READ_TIMEOUT_S = 300.0
 
 
 class HubRelease(msgspec.Struct, frozen=True):
-    """A release on the hub. A hub before 0.4.0 reports `docs` as a flag, and omits the rest."""
+    """A release on the hub."""
 
     outer: str
     retired: bool
-    docs: str | bool | None
+    docs: str | None
     inner: str | None = None
     dependencies: dict[str, str] = {}
     reason: str | None = None
     message: str | None = None
-    blocked: bool | None = None
-    """Whether a rule blocks it. A hub before 0.7.0 does not report this."""
-
-    @property
-    def has_docs(self) -> bool:
-        return bool(self.docs)
-
-    @property
-    def docs_checksum(self) -> str | None:
-        """None if it has no docs, or if the hub reports only a flag."""
-        return self.docs if isinstance(self.docs, str) else None
+    blocked: bool = False
+    """Whether a rule blocks it."""
 
 
 class HubChanges(msgspec.Struct, frozen=True):
@@ -70,8 +57,6 @@ class HubPackage(msgspec.Struct, frozen=True):
     advisories: frozenset[str] = frozenset()
     upstream_checksums: frozenset[str] | None = None
     """The known tarballs of the upstream package whose name prevents this one's import."""
-    limited: bool = False
-    """Whether a hub before 0.4.0 reported it. Owners and changes then predate this import."""
 
 
 class Target:
@@ -79,9 +64,7 @@ class Target:
 
     def __init__(self, options: Options, repository: str) -> None:
         self.options, self.repository = options, repository
-        self._old_log: OldHubLog | None = None
         self._organizations: frozenset[str] | None = None
-        self._reading_log = asyncio.Lock()
 
     async def accounts(self) -> dict[str, str | None]:
         """Return the primary email address of each account."""
@@ -118,12 +101,7 @@ class Target:
     async def list_packages(self, repository: str | None = None) -> set[tuple[str, str]]:
         """Return the repository and name of each package in one repository, or in all."""
         query = {"repository": repository} if repository else {}
-        try:
-            rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
-        except Failed as error:
-            if not is_unknown_route(error):  # the first release has no such list
-                raise
-            return set()
+        rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
         return {(row["repository"], row["name"]) for row in rows}
 
     async def advisory_packages(self) -> dict[str, list[str]]:
@@ -137,26 +115,7 @@ class Target:
     async def read(self, name: str) -> HubPackage:
         """Return the state of a package."""
         query = {"repository": self.repository, "package": name}
-        try:
-            value = await self._request(
-                "GET", "/import/package", query=query, timeout_s=READ_TIMEOUT_S
-            )
-        except Failed as error:
-            if error.exit_code != ExitCode.NOT_FOUND:
-                raise
-            rows = await self._request("GET", "/import/releases", query=query)
-            async with self._reading_log:
-                if self._old_log is None:
-                    self._old_log = await asyncio.to_thread(
-                        OldHubLog, self.options, self.repository
-                    )
-            changes, owners = self._old_log.replay(name)
-            value = {
-                "releases": {row["version"]: row for row in rows},
-                "owners": owners if rows else {},
-                "changes": asdict(changes),
-                "limited": True,
-            }
+        value = await self._request("GET", "/import/package", query=query, timeout_s=READ_TIMEOUT_S)
         return msgspec.convert(value, HubPackage)
 
     async def upload(self, kind: str, body: bytes, query: Mapping[str, str]) -> Any:

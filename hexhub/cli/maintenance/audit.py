@@ -39,7 +39,7 @@ def audit() -> None:
 @click.option(
     "--standard-names",
     is_flag=True,
-    help="Add `position`, `timestamp` and `actor`. Verifying them requires 0.4.0 or later.",
+    help="Add `position`, `timestamp` and `actor`.",
 )
 @click.pass_obj
 def export(options: Options, since: str | None, output: Path | None, standard_names: bool) -> None:

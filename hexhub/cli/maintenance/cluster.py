@@ -25,7 +25,6 @@ from hexhub.cli.maintenance.cluster_waiting import (
     request_change,
     request_removal,
     wait_until_safe,
-    warn_if_not_copied,
 )
 from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.cluster import problem_findings
@@ -93,7 +92,7 @@ def status(options: Options, wait: bool, mirror: bool, timeout: int | None, as_j
         for member in value["members"]
     ]
     own = value["members"][0]
-    behind = own.get("missing_objects", value["blobs_behind"])
+    behind = own.get("missing_objects", value.get("pending_objects"))
     quorum = "the cluster has a quorum" if value["quorum"] else "no quorum: writes fail"
     summary = (
         f"{value['node']} is {value['role']} (Raft term {value['term']}, "
@@ -121,8 +120,8 @@ def status(options: Options, wait: bool, mirror: bool, timeout: int | None, as_j
         )
     for each in (*identity_findings(value), *problem_findings(value)):
         summary += f"{each.message}; {each.fix}\n"
-    if value.get("waits_for") and not value.get("rejoin_refusal"):
-        summary += f"waiting for {value['waits_for']}\n"
+    if value.get("waiting_for") and not value.get("rejoin_refusal"):
+        summary += f"waiting for {value['waiting_for']}\n"
     for address, why in value.get("refused", {}).items():
         summary += f"handshake failed with the node at {address}: {why}\n"
     show(
@@ -184,7 +183,7 @@ def _wait_for_membership(options: Options) -> None:
         is_member = value["quorum"] and value["role"] != "joining" and len(value["members"]) > 1
         if is_member and not inactivity(value):  # a superseded node is a member of its old cluster
             return
-        waits_for = value.get("waits_for") or waits_for
+        waits_for = value.get("waiting_for") or waits_for
         time.sleep(0.1)
     raise Failed(
         f"the data was copied, but this node is not a member yet; waiting for {waits_for}",
@@ -203,7 +202,6 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     then fails its health checks for 7 seconds, so that load balancers stop using it.
     """
     value = request_removal(options, None, skip_copy=skip_copy)
-    warn_if_not_copied(value)
     print_lost(value)
     warn_about_loosened(value)
     # A former member cannot be reached through the hub.
@@ -299,7 +297,6 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
             f"{name} is still a member, with {pluralize(pending, 'object')} to copy: run it again",
             ExitCode.UNAVAILABLE,
         )
-    warn_if_not_copied(value)
     print_lost(value)
     warn_about_loosened(value)
     show(value, as_json, f"{name} is no longer a member")

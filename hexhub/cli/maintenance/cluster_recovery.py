@@ -113,7 +113,6 @@ def _find_loosened(options: Options, voters: list[str]) -> list[dict[str, object
             before = member_settings.Published(
                 rows=member_settings.read_rows(view) | {me: own},
                 voters=frozenset(voters),
-                inherits=member_settings.is_inheritance_enabled(view),
             )
     except (ClusterError, OSError) as error:
         warn(f"the inherited settings were not checked: {error}. Review `hexhub config show`")

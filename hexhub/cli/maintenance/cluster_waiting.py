@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from contextlib import closing
-from dataclasses import replace
 from typing import Any
 
 import click
@@ -23,31 +21,12 @@ WAIT_MIN_S = 2
 WAIT_MAX_S = 20
 """Each request scans all objects, so later ones wait longer. This stays below proxy timeouts."""
 PAUSE_S = 0.5
-UNGUARDED_VERSIONS = ("0.1.", "0.2.", "0.3.")
 
 
 def request_removal(options: Options, name: str | None, *, skip_copy: bool) -> dict[str, Any]:
     """Remove the member `name`, or have the selected node leave."""
-    member = options.node if name is None else name
-    node = _guarded_node(options, member) if options.is_remote and member else None
-    if name is None and node is None:
-        return request_change(options, "/cluster/leave", skip_copy=skip_copy)
-    path = f"/cluster/members/{quote_segment(member or '')}/remove"
-    if node is None:
-        return request_change(options, path, skip_copy=skip_copy)
-    with closing(replace(options, node=node)) as redirected:
-        value = request_change(redirected, path, skip_copy=skip_copy)
-    return value if name is not None else {"left": value.pop("removed"), **value}
-
-
-def _guarded_node(options: Options, departing: str) -> str | None:
-    """Choose a member to run a removal, if it could otherwise reach one that does not copy objects."""
-    members = read_state(options)["members"]
-    older = {each["name"] for each in members if each["version"].startswith(UNGUARDED_VERSIONS)}
-    if not older or (options.node is not None and options.node not in older):
-        return None
-    current = (each["name"] for each in members if each["reachable"] and each["version"])
-    return next((name for name in current if name not in (*older, departing)), None)
+    path = "/cluster/leave" if name is None else f"/cluster/members/{quote_segment(name)}/remove"
+    return request_change(options, path, skip_copy=skip_copy)
 
 
 def request_change(options: Options, path: str, *, skip_copy: bool = False) -> dict[str, Any]:
@@ -96,7 +75,7 @@ def wait_until_safe(options: Options, timeout_s: float, *, mirror: bool = False)
                 note = "With fewer than three voters, writes fail while one is stopped."
                 click.echo(note, err=True)
             return value
-        reason = value["waits_for"]
+        reason = value["waiting_for"]
         if time.monotonic() >= deadline:
             raise Failed(
                 f"not safe to continue after {timeout_s:.0f} s: {reason}", ExitCode.UNAVAILABLE
@@ -110,34 +89,11 @@ def wait_until_safe(options: Options, timeout_s: float, *, mirror: bool = False)
 def _check_safety(options: Options, wait_s: int, mirror: bool) -> dict[str, Any]:
     query = {"wait": str(wait_s)} | ({"mirror": "true"} if mirror else {})
     try:
-        value = dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
+        return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
     except Failed as error:
         if error.exit_code == ExitCode.UNAVAILABLE:  # the node may be restarting
-            return {"safe": False, "waits_for": str(error)}
-        if error.exit_code != ExitCode.NOT_FOUND:
-            raise
-        reason = "--wait requires a node that runs HexHub 0.4.0 or later"
-        if not options.is_remote:
-            raise Failed(reason, ExitCode.UNAVAILABLE) from None
-        if options.node is not None:
-            raise
-        return {"safe": False, "waits_for": reason}  # the load balancer may choose another node
-    if mirror and not value.get("includes_mirror"):
-        raise Failed(
-            "--mirror requires a node that runs HexHub 0.11.0 or later", ExitCode.UNAVAILABLE
-        )
-    return value
-
-
-def warn_if_not_copied(value: Mapping[str, Any]) -> None:
-    """Warn after a removal by an older node, which reports success without copying objects."""
-    if "lost" not in value:
-        click.echo(
-            "Warning: the node that ran this command is older than 0.4.0, and copied no objects. "
-            "With local storage, keep the former member's data until `hexhub storage verify` "
-            "succeeds on a remaining voter.",
-            err=True,
-        )
+            return {"safe": False, "waiting_for": str(error)}
+        raise
 
 
 def print_lost(value: Mapping[str, Any]) -> bool:

@@ -29,12 +29,12 @@ from hexhub.formats.text.plurals import pluralize
 STATS_LABELS = {
     "objects": "objects",
     "bytes": "bytes",
-    "pointed_to": "referenced",
+    "referenced": "referenced",
     "unreferenced": "unreferenced",
     "unreferenced_bytes": "unreferenced bytes",
     "damaged": "damaged",
     "missing": "missing",
-    "behind": "awaiting replication",
+    "pending_objects": "awaiting replication",
 }
 
 

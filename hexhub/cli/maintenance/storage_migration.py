@@ -9,7 +9,6 @@ from typing import Any, TypeVar
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
@@ -56,7 +55,6 @@ _force = click.option(
 @_waiting
 @as_json
 @click.pass_obj
-@explain_unknown_route()
 def start(options: Options, to: str, no_wait: bool, timeout: int | None, as_json: bool) -> None:
     """Write to both storages, and copy the existing objects.
 
@@ -107,14 +105,12 @@ def cancel(
 @migration.command("status")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
 def status(options: Options, as_json: bool) -> None:
     """Show the state of the migration, each member's storage, and the next step."""
     value = options.request("GET", PATH, timeout_s=REQUEST_TIMEOUT_S)
     show(value, as_json, _describe(value))
 
 
-@explain_unknown_route()
 def _end(
     options: Options, verb: str, *, force: bool, no_wait: bool, timeout: int | None, as_json: bool
 ) -> None:

@@ -7,7 +7,6 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -25,7 +24,6 @@ def tables() -> None:
 @tables.command("check", show_job=lambda job: show_check(job.value, job.as_json))
 @as_json
 @click.pass_obj
-@explain_unknown_route()
 def check(options: Options, as_json: bool) -> None:
     """Verify each member's tables, and compare their rows at one log index.
 
@@ -53,7 +51,6 @@ def show_check(value: dict[str, Any], as_json: bool) -> None:
 @tables.command("rebuild")
 @as_json
 @click.pass_obj
-@explain_unknown_route()
 def rebuild(options: Options, as_json: bool) -> None:
     """Replace this member's tables with the leader's.
 

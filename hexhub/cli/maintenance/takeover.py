@@ -39,12 +39,6 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
             before["backups"] = response.json()
         elif response.status != 404:  # 404: backups are not scheduled
             raise response.failure()
-    if any("needs_restore" not in each for each in before.values()):
-        raise Failed(
-            "this node runs a release before 0.4.0: "
-            "run `hexhub storage claim` and `hexhub backup claim` instead",
-            ExitCode.INVALID,
-        )
     owners = "\n".join(_describe(name, status) for name, status in before.items())
     if dry_run:
         show({"backups": None} | before, as_json, owners)
@@ -68,10 +62,7 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
 
 def _describe(name: str, status: dict[str, Any]) -> str:
     others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in status["displaced"])
-    if "state" in status:
-        state = f"{LABELS.get(status['state'], status['state'])} ({status['reason']})"
-    else:  # a hub before 0.8.0
-        state = status["ownership"] + (f"; {status['problem']}" if status.get("detached") else "")
+    state = f"{LABELS.get(status['state'], status['state'])} ({status['reason']})"
     return (
         f"{name}: {state}"
         + (f"; used by {others}" if others not in state else "")

@@ -6,9 +6,6 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-import click
-
-from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.imports.report import DIFFERENCE_ADVICE
 from hexhub.cli.mirroring.mirror import file_result
@@ -21,14 +18,7 @@ ROUTE = "/mirror/advisories"
 
 def export_records(options: Options, query: Mapping[str, str]) -> Any:
     """Return an upstream's OSV records. Raises Failed."""
-    try:
-        return options.request("GET", ROUTE, query=query)[KEY]
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-    if options.request("GET", "/advisories"):
-        click.echo(f"hexhub: imported advisories were not exported; {UPGRADE_ADVICE}", err=True)
-    return []
+    return options.request("GET", ROUTE, query=query)[KEY]
 
 
 def import_records(
@@ -48,8 +38,6 @@ def import_records(
     except Malformed as error:
         return [file_result(KEY, "failed", str(error))]
     except Failed as error:
-        if is_unknown_route(error):
-            return [file_result(KEY, "skipped", f"to apply them, {UPGRADE_ADVICE}")]
         if error.aborts_batch:
             raise
         return [file_result(KEY, "failed", str(error))]

@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, show
@@ -175,14 +174,9 @@ class CompleteExport:
 
 def begin_export(options: Options, file: str, selection: Selection) -> CompleteExport | None:
     """Return None unless the hub has a complete mirror. Raises Failed."""
-    try:
-        status = options.request("GET", "/mirror/complete")
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-    else:
-        if status["state"] != "off":
-            return CompleteExport(options, file, status, selection)
+    status = options.request("GET", "/mirror/complete")
+    if status["state"] != "off":
+        return CompleteExport(options, file, status, selection)
     if any(selection):
         option = "--since" if selection.since else "--format"
         problem = f"{option} needs a complete mirror: `hexhub mirror complete on`"
@@ -193,23 +187,9 @@ def begin_export(options: Options, file: str, selection: Selection) -> CompleteE
 def begin_import(options: Options, transfer: Transfer) -> int:
     """Return the number of batches that an interrupted run has imported. Raises Failed."""
     body = msgspec.to_builtins(transfer) | {"batches": len(transfer.batches)}
-    for name in (
-        "summary",
-        "base_repeats",
-        "exceptions",
-        "has_all_files",
-        *["format"] * (transfer.format == 3),
-    ):
-        del body[name]  # 0.10.0 refuses an unknown field
-    try:
-        return int(options.request("POST", ROUTE, body=body)["imported"])
-    except Failed as error:
-        if not (is_unknown_route(error) or "format is unknown" in str(error).replace(":", "")):
-            raise
-        release = "0.10.0" if transfer.format == 3 else "0.11.0"
-        raise Failed(
-            f"nothing was imported: for this complete mirror, upgrade the hub to {release} or later"
-        ) from None
+    for name in ("summary", "base_repeats", "exceptions", "has_all_files"):
+        del body[name]  # `record_manifest` sends those that the hub stores
+    return int(options.request("POST", ROUTE, body=body)["imported"])
 
 
 def record_manifest(options: Options, transfer: Transfer, *, is_intact: bool) -> None:
@@ -220,11 +200,7 @@ def record_manifest(options: Options, transfer: Transfer, *, is_intact: bool) ->
         body["exceptions"] = paths[start : start + EXCEPTIONS_PER_REQUEST]
         body["is_intact"] = None if start else is_intact
         body |= {"has_all_files": True} if transfer.has_all_files else {}
-        try:
-            options.request("POST", f"{ROUTE}/manifest", body=body)
-        except Failed as error:
-            if not is_unknown_route(error):  # 0.10.0 follows only the chain of transfers
-                raise
+        options.request("POST", f"{ROUTE}/manifest", body=body)
 
 
 def import_batches(
@@ -271,7 +247,7 @@ def report_transfer(options: Options, transfer: Transfer, *, as_json: bool) -> N
         pass  # each request waits for the comparison
     if not as_json:
         show(None, False, f"Exported mirror: {transfer.summary}\nLast transfer: {state['summary']}")
-    command = state.get("command") or "hexhub mirror export FILE"  # before 0.11.0
+    command = state["command"]
     remedy = f"run this on the connected hub, and import its file:\n  {command}"
     if missing := ", ".join(state["missing"]):
         problem = f"the releases of {missing} are missing: import that too, or {remedy}"

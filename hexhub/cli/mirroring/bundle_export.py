@@ -19,7 +19,6 @@ import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.common.transfers import replacing
 from hexhub.cli.framework.groups import example
@@ -37,8 +36,6 @@ from hexhub.cli.mirroring.bundle_batches import CompleteExport, Selection
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
-    file_result,
-    format_size,
     is_public_disabled,
     label_results,
     mirror,
@@ -47,11 +44,11 @@ from hexhub.cli.mirroring.mirror import (
     upstream_query,
 )
 from hexhub.clock import SYSTEM_CLOCK
+from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import PUBLIC
 
 IN_MEMORY_MAX = 1024 * 1024
-FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 
 
 @mirror.command("export")
@@ -192,13 +189,8 @@ def _export(
         )
     if complete and complete.unmatched:
         warn(f"--resend matches no stored file of {', '.join(sorted(complete.unmatched))}")
-    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
-        text = f"{_describe_stale(failed)}\n{text}"
-    if unknown := len(stale) - len(failed):
-        click.echo(
-            f"hexhub: {pluralize(unknown, 'file was', 'files were')} not revalidated; {FRESHNESS_UNKNOWN}",
-            err=True,
-        )
+    if stale:
+        text = f"{_describe_stale(stale)}\n{text}"
     listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
     if tls_only := sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
@@ -298,11 +290,11 @@ def _section(
     for path in evicted_prefetches.by_upstream(options).get(upstream, ()):
         omitted.append({"path": path, "reason": evicted_prefetches.REASON})
     stale = [
-        {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
+        {"path": row["path"], "checked_at": row["checked_at"], "why": result["reason"]}
         for row in rows
         if (result := refreshed.get(row["path"]))
         and result["status"] != "obsolete"
-        and result["why"]
+        and result["reason"]
     ]
     _backdate_lists(rows, refreshed)
     removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
@@ -342,14 +334,9 @@ def _refresh(
 
     def refresh(row: dict[str, Any]) -> Any:
         body = {"path": row["path"]}
-        try:
-            return options.request(
-                "POST", "/mirror/refresh", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
-            )
-        except Failed as error:
-            if not is_unknown_route(error):
-                raise
-            return file_result(row["path"], "stale", FRESHNESS_UNKNOWN)
+        return options.request(
+            "POST", "/mirror/refresh", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+        )
 
     rows = [row for row in rows if bundle.kind_of(row) != "tarballs"]
     with ThreadPoolExecutor(CONCURRENCY) as pool:
@@ -377,12 +364,7 @@ def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[
 
 
 def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
-    try:
-        return options.request("GET", f"/mirror/{kind}", query=query)
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        return []  # an earlier release; an import also reads the marks of its retained tarballs
+    return options.request("GET", f"/mirror/{kind}", query=query)
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:

@@ -11,7 +11,6 @@ import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.tar_files import READ_ERRORS
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.framework.node import Failed, Options, as_json
@@ -98,7 +97,9 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
             if transfer:
-                is_intact = not any(r["why"] in (MISSING, bundle_batches.DAMAGED) for r in results)
+                is_intact = not any(
+                    r["reason"] in (MISSING, bundle_batches.DAMAGED) for r in results
+                )
                 bundle_batches.record_manifest(options, transfer, is_intact=is_intact)
             # With a wrong key, every file of the batches would fail too.
             if transfer and not any(
@@ -119,7 +120,7 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
         if has_skipped:  # the skipped transfer can have had the removal, and has its own remedy
             row.pop("repeated", None)
         elif row["status"] == "deferred":
-            row["why"] += f": {DEFERRED_ADVICE}"
+            row["reason"] = row["why"] = f"{row['reason']}: {DEFERRED_ADVICE}"
     report_results(results, as_json, unlisted)
     if transfer:
         bundle_batches.report_transfer(options, transfer, as_json=as_json)
@@ -298,14 +299,12 @@ def _import_file(
 def _import_facts(
     options: Options, query: Mapping[str, str], facts: list[Any]
 ) -> list[dict[str, Any]]:
-    """Return a result only for a failure. An earlier release uses the signed files alone."""
+    """Return a result only for a failure."""
     for start in range(0, len(facts), FACTS_PER_REQUEST):
         body = {"facts": facts[start : start + FACTS_PER_REQUEST]}
         try:
             options.request("POST", "/mirror/facts", query=query, body=body)
         except Failed as error:
-            if is_unknown_route(error):
-                return [file_result("facts", "skipped", f"to apply them, {UPGRADE_ADVICE}")]
             if error.aborts_batch:
                 raise
             return [file_result("facts", "failed", str(error))]
@@ -318,12 +317,7 @@ def _import_removal(
     body = {"name": name, "version": version, "at": at}
 
     def record() -> Any:
-        try:
-            return options.request("POST", "/mirror/removed", query=query, body=body)
-        except Failed as error:
-            if not is_unknown_route(error):
-                raise
-            raise Failed(f"removed upstream; to apply this, {UPGRADE_ADVICE}") from None
+        return options.request("POST", "/mirror/removed", query=query, body=body)
 
     return _result_of(f"tarballs/{name}-{version}.tar", record)
 

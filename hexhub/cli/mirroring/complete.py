@@ -8,7 +8,6 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
@@ -36,7 +35,6 @@ def complete() -> None:
 @wait_option
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def turn_on(options: Options, wait: bool, as_json: bool) -> None:
     """Turn on the complete mirror for all nodes.
 
@@ -49,7 +47,6 @@ def turn_on(options: Options, wait: bool, as_json: bool) -> None:
 @confirmation_options
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
     """Turn off the complete mirror, and delete the files that only it fetched.
 
@@ -64,7 +61,6 @@ def turn_off(options: Options, consent: Consent, as_json: bool) -> None:
 @wait_option
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def show_status(options: Options, wait: bool, as_json: bool) -> None:
     """Show whether the mirror is complete, or the progress of its fill.
 
@@ -76,7 +72,6 @@ def show_status(options: Options, wait: bool, as_json: bool) -> None:
 @complete.command("exceptions")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def list_exceptions(options: Options, as_json: bool) -> None:
     """List the files that failed or are excluded, with their reasons.
 
@@ -116,7 +111,7 @@ def _wait(options: Options, status: dict[str, Any]) -> dict[str, Any]:
 def _describe_rest(status: dict[str, Any]) -> str:
     if status["reason"]:
         return f": {status['reason']}"
-    if status.get("lacking_bytes"):  # a node before 0.11.0 does not estimate it
+    if status.get("lacking_bytes"):
         return f": about {size(status['lacking_bytes'])} more space is needed"
     left = describe_remaining(status["remaining_bytes"], status["remaining_seconds"])
     return f", {left}" if left else ""

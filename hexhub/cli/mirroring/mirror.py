@@ -16,7 +16,7 @@ import click
 
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
+from hexhub.cli.common.failures import AccessDenied
 from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
@@ -31,6 +31,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.formats.text.eviction_warnings import describe_obstacle
 from hexhub.formats.text.plurals import pluralize
 from hexhub.formats.text.request_results import REQUEST_RESULTS
@@ -163,8 +164,7 @@ def mirror_add(
         except Failed as error:
             if error.aborts_batch:
                 raise
-            why = f"use --lock, or {UPGRADE_ADVICE}" if is_unknown_route(error) else str(error)
-            results.append(file_result(package, "failed", why))
+            results.append(file_result(package, "failed", str(error)))
     distinct: dict[tuple[str, str, str], LockedRelease] = {}
     for each in wanted:
         distinct.setdefault((each.repository, each.name, each.version), each)
@@ -181,7 +181,7 @@ def mirror_add(
             found += source_requests.project_downloads(*file)
         results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
     repositories = {each.organization for file in parsed for each in file.lock.releases}
-    if repositories - {PUBLIC, *named} or any(row["why"] == HOSTED_REASON for row in results):
+    if repositories - {PUBLIC, *named} or any(row["reason"] == HOSTED_REASON for row in results):
         click.echo(with_hub(EXPORT_HINT), err=True)
     report_results(results, as_json)
 
@@ -310,8 +310,7 @@ def _fetch_elixir_docs(options: Options) -> list[dict[str, Any]]:
     except Failed as error:
         if error.aborts_batch:
             raise
-        why = "upgrade the hub to 0.8.0 or later" if is_unknown_route(error) else str(error)
-        return [file_result("docs/elixir", "skipped", f"Elixir's docs are not cached: {why}")]
+        return [file_result("docs/elixir", "skipped", f"Elixir's docs are not cached: {error}")]
 
 
 def _locked_releases(
@@ -360,7 +359,7 @@ def report_results(
     total = counts.total()
     problems = [row for row in results if row["status"] not in ("had", "fetched")]
     shown = [row for row in problems if not row.get("repeated")]
-    lines = [(row["path"], row["status"], row["why"]) for row in shown]
+    lines = [(row["path"], row["status"], row["reason"]) for row in shown]
     sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
     text = f"{pluralize(total, 'file')} requested: {sums or 'nothing'}"
     if repeated := len(problems) - len(shown):
@@ -444,8 +443,7 @@ async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, b
 
 
 def _list_files(options: Options, query: dict[str, str], *, unrequested: bool) -> Any:
-    """A node before 0.9.0 has no such files, and may refuse the parameter."""
-    if unrequested and "read_ahead" in options.request("GET", "/mirror/stats", query=query):
+    if unrequested:
         query = query | {"unrequested": "true"}
     return options.request("GET", "/mirror/kept", query=query)
 
@@ -521,7 +519,7 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     status, removed = value["upstream"], value.get("removed_upstream", 0)
     rows = [
         (kind, str(sums["files"]), format_size(sums["bytes"]), _describe_use(sums))
-        for kind, sums in value.get("stored", value["kept"]).items()  # since 0.11.0
+        for kind, sums in value["stored"].items()
     ]
     state = CIRCUIT_STATES.get(status["circuit"], f"circuit {status['circuit']}")
     if status["offline"]:
@@ -534,7 +532,7 @@ def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
         f"upstream  {status['url']}, {state}"
         + (f", last error: {status['last_error']}" if status["last_error"] else ""),
         f"requests  {_sums(status['requests'], REQUEST_RESULTS)}",
-        f"responses {_sums(value['answers'])}",
+        f"responses {_sums(value['responses'])}",
         f"refused   {_sums(value['refused'])}",
         f"removed   {pluralize(removed, 'cached release')} no longer exist{'s' * (removed == 1)} upstream"
         + with_hub("; to delete them, run hexhub mirror evict --removed") * bool(removed),
@@ -561,15 +559,6 @@ def _sums(counts: dict[str, int], labels: dict[str, str] | None = None) -> str:
     return ", ".join(f"{counts[name]} {label}" for name, label in names.items()) or "none"
 
 
-def format_size(size: float) -> str:
-    """Format a byte count in decimal units, such as `1.5 MB`."""
-    for unit in ("B", "kB", "MB", "GB"):
-        if size < 1000 or unit == "GB":
-            break
-        size /= 1000
-    return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
-
-
 @mirror.command("verify", target=ONE_NODE)
 @upstream_option
 @as_json
@@ -590,7 +579,7 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     bad = [row for row in results if row["status"] != "good"]
     text = f"{pluralize(len(results), 'file')}, {len(bad)} damaged"
     if bad:
-        lines = [(row["path"], row["why"]) for row in bad]
+        lines = [(row["path"], row["reason"]) for row in bad]
         text = format_table(lines, ("FILE", "REASON")) + "\n\n" + text
     show(results, as_json, text)
     if bad:
@@ -654,8 +643,13 @@ def mirror_evict(
         raise Failed(
             "specify exactly one of PACKAGE, --path and --quota, or --removed", ExitCode.USAGE
         )
-    body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
-    body |= {"removed": True} if removed else {}  # an earlier release refuses the field
+    body = {
+        "package": package,
+        "path": path,
+        "quota": quota,
+        "dry_run": dry_run,
+        "removed": removed,
+    }
     query = select_upstream(options, upstream)
     obstacle = None
     if not (removed or yes):

@@ -6,7 +6,6 @@ from typing import Any
 
 import click
 
-from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
@@ -20,7 +19,6 @@ PATH = "/mirror/settings"
 @mirror.command("settings")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def show_settings(options: Options, as_json: bool) -> None:
     """Show the mirror's settings and their cluster-wide overrides."""
     _report(options.request("GET", PATH), as_json)
@@ -33,7 +31,6 @@ def show_settings(options: Options, as_json: bool) -> None:
 @click.argument("value")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def set_override(options: Options, name: str, value: str, as_json: bool) -> None:
     """Override a mirror setting on all nodes.
 
@@ -48,7 +45,6 @@ def set_override(options: Options, name: str, value: str, as_json: bool) -> None
 @confirmation_options
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def remove_override(options: Options, name: str, consent: Consent, as_json: bool) -> None:
     """Remove an override, so that each node uses its own setting."""
     effect = " and, unless a node enables it, the files that only the complete mirror fetched"
@@ -59,7 +55,6 @@ def remove_override(options: Options, name: str, consent: Consent, as_json: bool
 @mirror.command("pause")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def pause(options: Options, as_json: bool) -> None:
     """Pause upstream requests on all nodes.
 
@@ -73,7 +68,6 @@ def pause(options: Options, as_json: bool) -> None:
 @mirror.command("resume")
 @as_json
 @click.pass_obj
-@explain_unknown_route("0.10.0")
 def resume(options: Options, as_json: bool) -> None:
     """Resume upstream requests on all nodes."""
     value = options.request("POST", "/mirror/pause", body={"resume": True})

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import Malformed
@@ -25,23 +24,12 @@ REPEATS_MAX = 40
 
 def request(options: Options, method: str, path: str = "", **more: Any) -> Any:
     """Send a request below `/sources`. Raises Failed."""
-    with explain_unknown_route():
-        return options.request(method, f"/sources{path}", **more)
-
-
-def _status(options: Options) -> dict[str, Any]:
-    try:
-        found: dict[str, Any] = options.request("GET", "/sources")
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        return {"sources": []}
-    return found
+    return options.request(method, f"/sources{path}", **more)
 
 
 def has_sources(options: Options) -> bool:
-    """Whether the hub has an allowed source. A hub before 0.4.0 has none."""
-    return bool(_status(options)["sources"])
+    """Whether the hub has an allowed source."""
+    return bool(request(options, "GET")["sources"])
 
 
 def parse_tools(given: Iterable[str]) -> dict[str, list[str]]:
@@ -134,17 +122,7 @@ def prefetch(options: Options, body: Mapping[str, Any], platforms: Iterable[str]
         if error.aborts_batch:
             raise
         why = str(error)
-        if "directory" in body and "directory" in why and "is unknown" in why:
-            return _prefetch_unscanned(options, body, platforms)
     return [{"path": label, "status": "failed", "why": why, "reason": why}]
-
-
-def _prefetch_unscanned(options: Options, body: Mapping[str, Any], platforms: Iterable[str]) -> Any:
-    """A 0.4.0 member rejects the fields for scanning a Git dependency, and caches only its commit."""
-    results = prefetch(options, {"url": body["url"], "commit": body["commit"]}, platforms)
-    why = "its NIFs and submodules were not scanned: upgrade every member to 0.5.0 or later"
-    unscanned = _external(f"{body['url']} (files)", why)
-    return [*results, unscanned] if results[0]["status"] in ("had", "fetched") else results
 
 
 def exportable(options: Options) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
@@ -164,7 +142,6 @@ def import_content(options: Options, row: Mapping[str, Any], data: Upload) -> An
     query["at"] = str(row["fetched_at"])
     headers = {"Content-Length": str(len(data))}
     with (
-        explain_unknown_route(),
         options.open(
             "POST",
             "/sources/import",

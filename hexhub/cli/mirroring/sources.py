@@ -7,8 +7,9 @@ import click
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Options, as_json, format_table, show
-from hexhub.cli.mirroring.mirror import format_size, mirror
+from hexhub.cli.mirroring.mirror import mirror
 from hexhub.cli.mirroring.source_requests import request
+from hexhub.formats.text.byte_counts import size as format_size
 
 
 @mirror.group("source", cls=CommandGroup)

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
-from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
 
 IMPORT_REQUIREMENTS = (
@@ -26,18 +24,6 @@ def require_tls_import(options: Options, upstreams: Collection[str], *, trust_tl
     )
     if not trust_tls:
         raise Failed(problem)
-    reports = _request_reports(options)
-    if reports is None:
-        raise Failed(f"{problem}. First upgrade this hub to 0.7.0 or later")
-    for report in reports:
+    for report in options.request("GET", "/mirror/trust"):
         if (name := report["upstream"]) in upstreams and report["verify"] != "tls":
             raise Failed(f"{problem}. That setting is not in effect for {name}: run hexhub doctor")
-
-
-def _request_reports(options: Options) -> Any:
-    try:
-        return options.request("GET", "/mirror/trust")
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        return None

@@ -10,7 +10,6 @@ from typing import Any, BinaryIO
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.input_files import read_text
@@ -79,24 +78,18 @@ def _connection(
 
 
 def _request(options: Options, method: str, path: str = "", **more: Any) -> Any:
-    with explain_unknown_route():
-        return options.request(method, f"/upstreams{path}", **more)
+    return options.request(method, f"/upstreams{path}", **more)
 
 
 def find(options: Options, name: str) -> dict[str, Any]:
-    """Return an upstream. Raises Failed, also on an older hub, which would ignore its name."""
+    """Return an upstream. Raises Failed."""
     found: dict[str, Any] = _request(options, "GET", f"/{quote_segment(name)}")
     return found
 
 
 def list_all(options: Options) -> list[dict[str, Any]]:
-    """Return the named upstreams. A hub before 0.4.0 has none."""
-    try:
-        found: list[dict[str, Any]] = options.request("GET", "/upstreams")
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        return []
+    """Return the named upstreams."""
+    found: list[dict[str, Any]] = options.request("GET", "/upstreams")
     return found
 
 

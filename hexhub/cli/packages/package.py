@@ -80,7 +80,7 @@ def package_allow(options: Options, name: str, wins: str | None, as_json: bool) 
 
 
 def withheld_warning(value: Mapping[str, Any]) -> str:
-    """Name the cached packages that a change withholds. A hub before 0.5.0 reports none."""
+    """Name the cached packages that a change withholds."""
     names = ", ".join(value.get("withholds", ()))
     return names and (
         f"\nwarning: this withholds cached upstream packages, and builds that use them fail: {names}"
@@ -211,7 +211,7 @@ def show_package(options: Options, name: str, as_json: bool) -> None:
 
 
 def _downloads(row: Mapping[str, int]) -> str:
-    return str(row["downloads"] + row.get("downloads_today", 0))  # absent before 0.9.0
+    return str(row["downloads"] + row["downloads_today"])
 
 
 def _versions(versions: list[str]) -> str:

@@ -228,7 +228,7 @@ def follow_scan(options: Options, job: str, as_json: bool) -> None:
     if value["state"] != "done":
         raise Failed(f"{value['state']}: {value['result']}")
     found = options.request("GET", "/secrets")
-    if "/" in (name := value["about"]):
+    if "/" in (name := value["subject"]):
         found = [row for row in found if f"{row['repository']}/{row['package']}" == name]
     show(found, as_json, f"{value['result']}\n{_format_findings(found)}".strip())
     if value["failed"]:

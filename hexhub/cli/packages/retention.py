@@ -121,7 +121,11 @@ def show_change(value: dict[str, Any], as_json: bool, dry_run: bool) -> None:
     """Print the result of `retention set`."""
     first_run = "will be deleted at the first run, in one day, with any that expire by then"
     outcome = "would be deleted" if dry_run else first_run
-    show(value, as_json, f"{_releases(value['going'])} {outcome}{_format_versions(value['going'])}")
+    show(
+        value,
+        as_json,
+        f"{_releases(value['expiring'])} {outcome}{_format_versions(value['expiring'])}",
+    )
 
 
 def _releases(gone: dict[str, list[str]]) -> str:
@@ -146,7 +150,9 @@ def show_policy(options: Options, where: str, as_json: bool) -> None:
 def _preview(options: Options, where: str, as_json: bool) -> None:
     path, query = _path_and_query(where)
     value = options.request("GET", path, query=query, timeout_s=RUN_TIMEOUT_S)
-    preview = f"{_releases(value['going'])} would be deleted{_format_versions(value['going'])}"
+    preview = (
+        f"{_releases(value['expiring'])} would be deleted{_format_versions(value['expiring'])}"
+    )
     show(value, as_json, f"{value['effective']['summary']}\n{preview}")
 
 
@@ -195,8 +201,8 @@ def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
 
 def show_run(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `retention run`."""
-    text = f"{_releases(value['gone'])} deleted, restorable for one week"
-    show(value, as_json, text + _format_versions(value["gone"]))
+    text = f"{_releases(value['deleted'])} deleted, restorable for one week"
+    show(value, as_json, text + _format_versions(value["deleted"]))
 
 
 @retention.command("restore")

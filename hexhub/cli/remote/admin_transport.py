@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from hexhub import OLDEST_SUPPORTED
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied, Failed
 from hexhub.cli.common.transport import Request, Response
@@ -42,7 +43,7 @@ def require_admin_api(url: str, response: Response) -> None:
     """Raise Failed for a 404 that means a missing API, so it is not taken for a missing object."""
     if response.status == 404 and "x-hexhub-admin-api" not in response.headers:
         raise Failed(
-            f"{url} has no administration API: check the URL, and that every node runs "
-            "HexHub 0.3.0 or later",
+            f"{url} has no administration API: check the URL, and that the hub is HexHub "
+            f"{OLDEST_SUPPORTED} or later",
             ExitCode.UNAVAILABLE,
         )

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from hexhub.cli.common.failures import Failed
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.local import private_files
 
 
@@ -112,5 +113,5 @@ def _read(path: Path) -> Login | None:
         return None
     except OSError as error:
         raise Failed(f"cannot read the credentials in {path}: {error.strerror}") from None
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         raise Failed(f"{path} is corrupt: delete it and run `hexhub login` again") from None

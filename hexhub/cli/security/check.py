@@ -18,6 +18,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.cli.framework.targets import URL
 from hexhub.domain.projects.lock_findings import LEVELS
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal, json_for_terminal
 from hexhub.runtime.outbound.http_client import NotAllowed, TooLarge
@@ -139,7 +140,7 @@ def _message(body: bytes) -> str:
     """Extract the message from an error response."""
     try:
         value = msgspec.json.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return ""
     return str(value.get("message", "")) if isinstance(value, dict) else ""
 

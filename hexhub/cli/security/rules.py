@@ -10,7 +10,6 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.groups import CommandGroup, example
@@ -223,7 +222,7 @@ def licence_allow(options: Options, licence: str, **values: Any) -> None:
 @click.pass_obj
 def rules_remove(options: Options, rule: str, repository: str | None, as_json: bool) -> None:
     """Remove a rule; RULE is its name in `rules list`."""
-    body = {"id": stored_id(rule), "repository": repository}  # older nodes know only this spelling
+    body = {"id": stored_id(rule), "repository": repository}
     try:
         value = options.request("POST", "/rules/remove", body=body)
     except Failed as error:
@@ -235,7 +234,7 @@ def rules_remove(options: Options, rule: str, repository: str | None, as_json: b
 
 def _verdict(value: dict[str, Any]) -> str:
     if value["refused"]:
-        return f"refused by {cite(value['rule'], value['why'])}"
+        return f"refused by {cite(value['rule'], value['reason'])}"
     return "passes, but the upstream removed it" if value.get("removed") else "passes"
 
 
@@ -250,7 +249,7 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     repository, _, name = package.rpartition("/")
     body = {"repository": repository or "hexpm", "name": name, "version": version}
     value = options.request("POST", "/rules/judge", body=body)
-    decided = f" ({value['why']})" if not value["refused"] else ""
+    decided = f" ({value['reason']})" if not value["refused"] else ""
     unknown = ""
     if value.get("lookup") == "not_found":
         unknown = "was not found; verdict if it appears: "
@@ -367,14 +366,7 @@ def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.Loc
     lock = file.lock
     if not lock.releases and not lock.external:
         return ()
-    try:
-        rows = options.upload("/rules/lock", {"file": Path(file.path).name}, file.data)
-    except Failed as error:
-        if not is_unknown_route(error):
-            raise
-        if lock.kind != "mix.lock":
-            click.echo(f"hexhub: to test private packages too, {UPGRADE_ADVICE}", err=True)
-        return lock.releases
+    rows = options.upload("/rules/lock", {"file": Path(file.path).name}, file.data)
     return [lockfile.LockedRelease(row["name"], row["version"], row["repository"]) for row in rows]
 
 

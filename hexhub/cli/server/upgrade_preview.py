@@ -16,8 +16,8 @@ import msgspec
 from cluster import ClusterError, Plan, View, plan
 from cluster.offline import view_unchanged
 from hexhub import __version__
+from hexhub.cli.common.hub_version import release_order
 from hexhub.cli.diagnostics.checks_local import CLOSED_MIRROR
-from hexhub.cli.diagnostics.checks_upgrade import release_order
 from hexhub.cli.framework.node import Failed, Options, format_table, show
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from msgspec.structs import replace
 
-from hexhub.domain.core import cluster_version, suspension_state
+from hexhub.domain.core import suspension_state
 from hexhub.domain.core.budget import Budget
 from hexhub.schema import Identity, ScimUser, User, digest
 
@@ -24,11 +24,8 @@ NEW_MATCHES_MAX = 4
 
 
 def find(view: View, record: type[R], index: str, values: Iterable[str]) -> list[R]:
-    """Look up rows in an index of schema 8, which is named after its property."""
-    wanted = set(values)
-    if cluster_version.all_members_run(view, "0.9.0"):
-        return [row for value in sorted(wanted) for row in view.find(record, index, value)]
-    return [row for row in view.scan(record) if not wanted.isdisjoint(getattr(row, index))]
+    """Return the rows that an index lists under any of these values."""
+    return [row for value in sorted(set(values)) for row in view.find(record, index, value)]
 
 
 def of_account(view: View, username: str) -> list[ScimUser]:

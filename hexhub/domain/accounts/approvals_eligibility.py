@@ -10,6 +10,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.core.governance import governing_organization
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import (
     Membership,
     Organization,
@@ -67,7 +68,7 @@ def _find_lockout(view: View, repository: str, package: str) -> Iterator[ChangeN
         names = ", ".join(sorted(eligible))
         yield ChangeNotice(
             NoticeKind.APPROVAL_LOCKOUT,
-            f"Releases of {title} need {required} approval{'s' * (required > 1)}. "
+            f"Releases of {title} need {pluralize(required, 'approval')}. "
             f"Eligible approvers: {names or 'none'}. Users cannot approve their own releases, "
             f"and lowering the requirement takes {required + 1} approvers.",
             "Add another administrator or full owner. Otherwise, only the hub's operator "

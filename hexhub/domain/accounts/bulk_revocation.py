@@ -59,7 +59,7 @@ def revoke(
         kind=kind,
         resource=resource,
         at=now,
-        author=origin.to_author(tx) if origin else None,
+        author=origin.to_author() if origin else None,
     )
     # The new revocation covers all credentials that an earlier one of its kind covers.
     pending = (*(old for old in row.pending if _effect(old) != _effect(new)), new)

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from cluster import View
 from hexhub.domain.accounts import job_publishers
-from hexhub.domain.core import cluster_version
 from hexhub.schema import Key, Permission, Revocation, Revocations, Token
 
 KEYS = "keys"
@@ -68,8 +67,6 @@ def active_keys(view: View, owner: str, now: datetime) -> Iterator[Key]:
 
 def unexpired_rows(view: View, owner: str, now: datetime) -> Iterator[Key]:
     """Yield stored rows that include every active key of an owner."""
-    if not cluster_version.all_members_run(view, "0.4.0"):  # the index lacks older members' keys
-        return view.find(Key, "owner", owner)
     return view.find(Key, "active", owner, after=(owner, Key.format_expiry(now)))
 
 

@@ -15,7 +15,7 @@ from typing import Any, TypeAlias
 from cluster import View
 from hexhub.domain.accounts import effective_credentials, grants
 from hexhub.domain.accounts.grants import HUB, Grant
-from hexhub.domain.core import cluster_version, scim_token
+from hexhub.domain.core import scim_token
 from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, OauthClient, Publisher
 
 
@@ -81,12 +81,7 @@ def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
     """Offboarding reads an index: CI jobs leave many keys, and each new one would be a conflict."""
     if query.username is None:
         return view.scan(Key)
-    if cluster_version.all_members_run(view, "0.4.0"):  # until then, the index lacks older keys
-        found = view.find(Key, "grant", f"user:{query.username}")
-    elif query.organization:
-        found = view.find(Key, "owner", f"org:{query.organization}")
-    else:  # a hub administrator can create a key for any user or organization
-        found = (key for key in view.scan(Key) if key.made_by == f"user:{query.username}")
+    found = view.find(Key, "grant", f"user:{query.username}")
     return sorted(found, key=lambda key: (key.owner, key.name))
 
 
@@ -95,7 +90,7 @@ def _publishers(view: View, query: Query) -> Found:
 
 
 def _candidate_publishers(view: View, query: Query) -> Iterable[Publisher]:
-    if query.username is None or not cluster_version.all_members_run(view, "0.4.0"):
+    if query.username is None:
         scopes = ((query.organization,), (PUBLIC,)) if query.organization else ((),)
         return (row for scope in scopes for row in view.scan(Publisher, *scope))
     grantors = (f"user:{query.username}", "org")

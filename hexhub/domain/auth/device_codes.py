@@ -13,7 +13,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import scopes, sessions, users
-from hexhub.domain.auth import key_permissions, tokens
+from hexhub.domain.auth import tokens
 from hexhub.domain.auth.tokens import IssuedTokens, TokenInputs
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound, OauthRefused
@@ -48,8 +48,6 @@ def request(
     now: datetime,
 ) -> DeviceCode:
     """Start a device authorization. Raises OauthRefused if the user code is in use."""
-    if client.client_id == scopes.CLI_CLIENT_ID:
-        key_permissions.require_support(tx, "admin")
     if any(row.expires_at > now for row in tx.find(DeviceCode, "user_code", codes.user_code)):
         raise OauthRefused("server_error", "Try again")
     row = DeviceCode(

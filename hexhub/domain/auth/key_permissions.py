@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from cluster import View
 from hexhub.domain.accounts import organizations, permissions, users
-from hexhub.domain.core import cluster_version, validation
+from hexhub.domain.core import validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Forbidden, Invalid
@@ -69,8 +69,6 @@ def require_grantable(
     """
     if any(each.domain == "admin" for each in given) and not (origin.operator or in_browser):
         raise Forbidden(ADMIN_NOT_GRANTABLE)
-    for domain in sorted(PERMISSION_TYPES.keys() & {each.domain for each in given}):
-        require_support(view, domain)
     given = [each for each in given if each.domain != "admin"]
     if origin.operator:
         return
@@ -86,18 +84,6 @@ def require_grantable(
         and not permissions.has_role(view, origin.actor, organization, "admin")
     ):
         raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
-
-
-def require_support(view: View, domain: Domain) -> None:
-    """Raise MemberTooOld while a member would mishandle a permission.
-
-    For example, 0.2.0 would not remove `admin` from a demoted user.
-    """
-    kind = PERMISSION_TYPES[domain]
-    if kind.first_schema > 1:
-        cluster_version.require(
-            view, cluster_version.oldest_release(kind.first_schema), kind.purpose
-        )
 
 
 def role_to_grant(organization: str, given: Iterable[Permission]) -> str:

@@ -20,7 +20,7 @@ from hexhub.domain.accounts import (
     sso_confirmation,
 )
 from hexhub.domain.auth import job_keys, offline_tokens, principals
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import Malformed, NotFound, OauthRefused
@@ -132,7 +132,7 @@ def exchange_offline(
     now: datetime,
 ) -> IssuedTokens | None:
     """Exchange an API key without a write. Returns None if the token would need a stored row."""
-    if not offline_tokens.allows(wanted) or not cluster_version.all_members_run(view, "0.3.0"):
+    if not offline_tokens.allows(wanted):
         return None
     row = _row_for_key(view, mint, client, lookup, wanted, now)
     if not offline_tokens.allows(row.scopes) or (row.scopes and not scope_claim(row.scopes)):

@@ -106,14 +106,13 @@ def cascade_versions(
     that are declared as COPY.
     """
     context = Context(batch.now, target)
-    # A 0.3.0 member ignores locks, and may give the name to a new package between two batches.
-    take = batch.take_releases if event == "revert_public" else batch.take
+    # A move that began beside a 0.3.0 member, which ignored its lock, may find the name reused.
     is_reused = event == "move" and tx.get(Package, repository, name) is not None
     for table, link in _version_tables(event):
         rows = tx.scan(table, repository, name)
         if is_reused:
             rows = (row for row in rows if tx.get(Release, *_key(row)[:3]) is None)
-        for row in take(rows):
+        for row in batch.take(rows):
             # After a move, the release may already have been deleted in the target.
             is_obsolete = event == "move" and tx.get(Release, target, *_key(row)[1:3]) is None
             _apply(tx, link.remove if is_obsolete else getattr(link, event), row, context)

@@ -1,7 +1,4 @@
-"""The whole hub's daily totals, for the overview.
-
-Nothing is stored while a member runs a release before 0.8.0, because its requests would be missing.
-"""
+"""The whole hub's daily totals, for the overview."""
 
 from __future__ import annotations
 
@@ -15,7 +12,6 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.catalog import downloads
-from hexhub.domain.core import cluster_version
 from hexhub.schema import DailyUsage
 
 DAYS = 30
@@ -49,35 +45,29 @@ class Batch:
     releases: downloads.Counts
 
 
-def is_recorded(view: View) -> bool:
-    """Whether every member counts its requests."""
-    return cluster_version.all_members_run(view, "0.8.0")
-
-
 def add(tx: Transaction, batch: Batch) -> None:
     """Add a batch, unless an attempt with an unknown outcome already did."""
-    if is_recorded(tx):
-        row = tx.get(DailyUsage, batch.day) or DailyUsage(day=batch.day)
-        writers = dict(row.batches)
-        if writers.pop(batch.writer, -1) >= batch.number:
-            return
-        hosted = Counter({HOSTED: sum(batch.releases.values())})
-        packages = Counter(row.packages) + batch.counts.packages
-        tx.put(
-            replace(
-                row,
-                totals=dict(Counter(row.totals) + batch.counts.totals + hosted),
-                packages=dict(packages.most_common(PACKAGES_MAX)),
-                batches=(*writers.items(), (batch.writer, batch.number))[-WRITERS_MAX:],
-            )
+    row = tx.get(DailyUsage, batch.day) or DailyUsage(day=batch.day)
+    writers = dict(row.batches)
+    if writers.pop(batch.writer, -1) >= batch.number:
+        return
+    hosted = Counter({HOSTED: sum(batch.releases.values())})
+    packages = Counter(row.packages) + batch.counts.packages
+    tx.put(
+        replace(
+            row,
+            totals=dict(Counter(row.totals) + batch.counts.totals + hosted),
+            packages=dict(packages.most_common(PACKAGES_MAX)),
+            batches=(*writers.items(), (batch.writer, batch.number))[-WRITERS_MAX:],
         )
+    )
     downloads.add(tx, batch.releases)
 
 
 def needs_measurement(view: View, today: date) -> bool:
     """Whether today's storage size is yet to be recorded."""
     row = view.get(DailyUsage, today.isoformat())
-    return is_recorded(view) and not (row and row.storage)
+    return not (row and row.storage)
 
 
 def begin_day(tx: Transaction, today: date, storage: Mapping[str, int]) -> None:
@@ -93,6 +83,6 @@ def recent(view: View, today: date) -> dict[date, DailyUsage | None]:
     """Return the last 30 days, oldest first. A day without a row has no data."""
     days = (today - timedelta(days=ago) for ago in reversed(range(DAYS)))
     found = {day: view.get(DailyUsage, day.isoformat()) for day in days}
-    if found[today] is None and is_recorded(view):
+    if found[today] is None:
         found[today] = DailyUsage(day=today.isoformat())
     return found

@@ -6,18 +6,12 @@ from collections.abc import Sequence
 from itertools import islice, takewhile
 
 from cluster import Transaction, View
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.budget import Budget
 from hexhub.formats.repository.download_events import DownloadEvent
 from hexhub.schema import DownloadGap, DownloadRecord
 from hexhub.schema.download_history import VERSION_PREFIX_LENGTH, short_digest
 
 ROWS_MAX = 250_000
-
-
-def is_writable(view: View) -> bool:
-    """Whether every member knows the tables and their indexes."""
-    return cluster_version.all_members_run(view, "0.6.0")
 
 
 def record(tx: Transaction, day: str, events: Sequence[DownloadEvent]) -> None:

@@ -14,7 +14,6 @@ from itertools import groupby, islice
 
 from cluster import View
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.catalog import download_history
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.credential_sources import SOURCE_LENGTH_MAX
 from hexhub.domain.core.typed_names import (
@@ -31,6 +30,7 @@ from hexhub.formats.repository.download_events import (
     credential_identity,
     key_identity,
 )
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import (
     DownloadGap,
     DownloadRecord,
@@ -314,15 +314,13 @@ def _entry(row: DownloadRecord) -> HistoryEntry:
 def _describe_limits(
     view: View, days: int, gaps: list[DownloadGap], *, sees_all: bool
 ) -> Iterator[str]:
-    if not download_history.is_writable(view):
-        yield "No download is listed until every cluster member runs HexHub 0.6.0 or later."
     if gaps:
         yield (
             f"Records dropped from {gaps[0].day} to {gaps[-1].day}, because a buffer or the "
             f"history was full: {sum(gap.dropped for gap in gaps):,}."
         )
     if days:
-        yield f"A record expires {days} day{'s' if days > 1 else ''} after its last download."
+        yield f"A record expires {pluralize(days, 'day')} after its last download."
     else:
         yield "The download history is turned off (HEXHUB_DOWNLOAD_HISTORY_DAYS=0)."
     if not sees_all:

@@ -18,7 +18,6 @@ from itertools import islice, takewhile
 from operator import add as plus
 
 from cluster import Transaction, View
-from hexhub.domain.core import cluster_version
 from hexhub.schema import Downloads, DownloadTotal, Release
 
 Counts = Mapping[tuple[str, str, str, str], int]
@@ -89,8 +88,6 @@ def update_totals(tx: Transaction, after: ReleaseKey | None, today: date) -> Rel
     Yesterday is left out, because other nodes may still write it. Returns `after` for the next
     batch, or None at the end.
     """
-    if not cluster_version.all_members_run(tx, "0.4.0"):
-        return None
     yesterday = (today - timedelta(days=1)).isoformat()
     after, left = after or ("", "", ""), UPDATE_ROWS_MAX
     for _ in range(UPDATE_RELEASES_MAX):

@@ -106,9 +106,7 @@ def trusted_only(view: View, repository: str, package: str) -> bool:
 def set_trusted_only(
     tx: Transaction, repository: str, package: str, only: bool, now: datetime
 ) -> None:
-    """Store the restriction on the package, where 0.1.0 nodes enforce it, or else in its rules."""
-    if only:
-        cluster_version.require_after_first_release(tx, "trusted publishers only")
+    """Store the restriction on the package, or in its rules until the package exists."""
     row = tx.get(Package, repository, package)
     if row is not None:
         tx.put(packages.with_changes(row, now, trusted_only=only))
@@ -161,8 +159,6 @@ def change(
     elif rules.require_ci_mapping and not mapping and not origin.operator:
         # Otherwise an approver could lift it for their own run.
         errors["require_ci_mapping"] = "only a hub administrator can turn it off, with the CLI"
-    elif mapping and not rules.require_ci_mapping:
-        cluster_version.require(tx, "0.4.0", "required CI login mappings")
     immutable = given.get("immutable_releases", rules.immutable_releases)
     if not isinstance(immutable, bool):
         errors["immutable_releases"] = "must be true or false"
@@ -182,15 +178,10 @@ def change(
     if "approvals" in given:
         changed = _with_approvals(tx, changed, origin, int(str(wanted)))
     if changed.approvals > rules.approvals:
-        cluster_version.require_after_first_release(tx, "release approvals")
         # hub.yaml may precede the package, and the accounts of its administrators.
         has_spare = expected and possible_approvers(tx, repository, package) > changed.approvals
         if not (pending or has_spare):
             warn_of_lockout(tx, repository, package)
-    if changed.secret_scan == "block" != rules.secret_scan:
-        cluster_version.require_after_first_release(tx, "secret blocking")
-    if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):
-        cluster_version.require(tx, "0.2.0", "secret scan exemptions")
     if changed != rules:
         _save_change(tx, origin, rules, changed, now)
     return changed

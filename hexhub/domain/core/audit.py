@@ -21,7 +21,7 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import change_notices, cluster_version, events, numbering
+from hexhub.domain.core import change_notices, events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.credential_sources import identity_of
@@ -76,22 +76,19 @@ class Origin:
         key = self.actor.key
         return (key.made_by if key else next(iter(self.actor.creators), None)) or self.by
 
-    def identify(self, view: View) -> tuple[str | None, str | None] | None:
+    def identify(self) -> tuple[str | None, str | None]:
         """Return the credential's identity and, for a token, the name of its key."""
-        # An older member would drop these fields from a record, and then export a wrong hash.
-        if not cluster_version.all_members_run(view, "0.7.0"):
-            return None
         key = self.actor.exchanged_key
         return self.stored_identity or (identity_of(self.actor), key.name if key else None)
 
-    def to_author(self, view: View) -> Author:
+    def to_author(self) -> Author:
         """Return the part to store for the audit records of later batches."""
         return Author(
             user=self.actor.user.username if self.actor.user else None,
             organization=self.actor.organization,
             operator=self.operator,
             credential=self.credential or _credential(self.actor),
-            identity=self.identify(view),
+            identity=self.identify(),
             ip=self.ip,
             user_agent=self.user_agent[:USER_AGENT_LENGTH_MAX],
         )
@@ -131,7 +128,7 @@ def record(
     if user and origin.actor.user and user != origin.actor.user.username:
         params = params | {"target_user": user}  # the `user` field names the actor
     moment = events.format_timestamp(now)
-    credential, key_name = origin.identify(tx) or (None, None)
+    credential, key_name = origin.identify()
     row = AuditRecord(
         moment=moment,
         by=origin.by,

@@ -13,6 +13,7 @@ from hexhub import __version__
 from hexhub.domain.core import settings
 from hexhub.errors import MemberTooOld
 from hexhub.formats.packages.version import sort_key
+from hexhub.schema import schema
 
 SCHEMA_OF_RELEASE = {
     "0.2.0": 2,
@@ -30,17 +31,27 @@ SCHEMA_OF_RELEASE = {
 
 def is_migrated(view: View) -> bool:
     """Whether every current and future member runs this release or a later one."""
-    return all_members_run(view, __version__)
+    return view.schema_number >= schema.number
 
 
 def require_migrated(view: View, control: str) -> None:
     """Raise MemberTooOld unless every member enforces a control that this release added."""
-    require(view, __version__, control)
-
-
-def all_members_run(view: View, release: str) -> bool:
-    """Whether every current and future member runs this release or a later one."""
-    return view.schema_number >= SCHEMA_OF_RELEASE[release]
+    if is_migrated(view):
+        return
+    older = [
+        f"{member.name} runs {member.version or 'an unknown version'}"
+        for member in view.members()
+        if member.schema < schema.number
+    ]
+    if not older:
+        raise MemberTooOld(
+            f"Cannot enable {control} until the data is migrated to HexHub {__version__}. "
+            "Try again in a few seconds."
+        )
+    raise MemberTooOld(
+        f"Cannot enable {control} until every cluster member runs HexHub {__version__} or later: "
+        f"{', '.join(older)}. Upgrade or remove {'them' if older[1:] else 'that member'} first."
+    )
 
 
 def predates(view: View, release: str) -> bool:
@@ -73,34 +84,3 @@ def describe_migration(stored: int, members: Sequence[Member]) -> dict[str, obje
         "waiting_for": waiting_for,
         "oldest_release": oldest_release(stored),
     }
-
-
-def require(view: View, release: str, control: str) -> None:
-    """Raise MemberTooOld unless every member runs the release that introduced a control."""
-    if all_members_run(view, release):
-        return
-    older = [
-        f"{member.name} runs {member.version or 'an unknown version'}"
-        for member in view.members()
-        if member.schema < SCHEMA_OF_RELEASE[release]
-    ]
-    if not older:
-        raise MemberTooOld(
-            f"Cannot enable {control} until the data is migrated to HexHub {release}. "
-            "Try again in a few seconds."
-        )
-    raise MemberTooOld(
-        f"Cannot enable {control} until every cluster member runs HexHub {release} or later: "
-        f"{', '.join(older)}. Upgrade or remove {'them' if older[1:] else 'that member'} first."
-    )
-
-
-def require_after_first_release(view: View, control: str) -> None:
-    """Raise MemberTooOld unless every member enforces a control that the second release added.
-
-    The first two releases are both version 0.1.0 at schema 1. Only their handshakes differ.
-    """
-    if not all_members_run(view, "0.2.0") and any(
-        member.first_release or not member.schema for member in view.members()
-    ):
-        require(view, "0.2.0", control)

@@ -106,9 +106,9 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
         if state.phase == "reserve":
             state = state._copy_reservations(tx, batch)
         if state.phase == "finish":
-            # A 0.3.0 member ignores the locks, and may have accepted a new package with this name.
+            # A move that began beside a 0.3.0 member, which ignored its locks, may find a new package.
             if tx.get(Package, self.repository, self.name) is None:
-                for release in batch.take_releases(tx.scan(Release, self.repository, self.name)):
+                for release in batch.take(tx.scan(Release, self.repository, self.name)):
                     tx.delete(release)
                     batch.done += 1
             cascade.cascade_versions(tx, "move", self.repository, self.name, batch, self.target)
@@ -118,7 +118,7 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
         key, after = (self.repository, self.name), self.after
         if tx.get(Package, *key) is None:
             raise StateConflict(f"{self.repository}/{self.name} was removed during the move")
-        for release in batch.take_releases(tx.scan(Release, *key, after=(*key, after))):
+        for release in batch.take(tx.scan(Release, *key, after=(*key, after))):
             tx.put(replace(release, repository=self.target))
             after = release.version
             batch.done += 1
@@ -148,7 +148,7 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
 
     def _copy_reservations(self, tx: Transaction, batch: batches.Batch) -> MovePackage:
         key, after = (self.repository, self.name), self.after
-        for row in batch.take_releases(tx.scan(Removed, *key, after=(*key, after))):
+        for row in batch.take(tx.scan(Removed, *key, after=(*key, after))):
             if tx.get(Removed, self.target, self.name, row.version) is None:
                 tx.put(replace(row, repository=self.target))
             after = row.version

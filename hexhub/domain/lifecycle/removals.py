@@ -169,9 +169,7 @@ class RemovePackage(batches.Operation, frozen=True, kw_only=True):
         return cascade.count_versions(view, "remove", self.repository, self.name)
 
     def advance(self, tx: Transaction, batch: batches.Batch) -> RemovePackage | batches.Done:
-        self.delete_rows(
-            tx, batch, batch.take_releases(tx.scan(Release, self.repository, self.name))
-        )
+        self.delete_rows(tx, batch, batch.take(tx.scan(Release, self.repository, self.name)))
         if batch.has_more:
             return msgspec.structs.replace(self, is_first_batch=False)
         return batches.Done("The package is removed.")

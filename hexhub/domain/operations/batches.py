@@ -5,13 +5,11 @@ stores nothing. Any other gets a `PendingOperation` row and a job. Each later ba
 rewrites that row, so any node may run it, and none is applied twice (`services/jobs/operations.py`).
 
 An `Operation` is a small state and a function that advances it. Locks are separate rows, so that
-checking one does not conflict with each batch. A 0.3.0 member ignores locks, so a move never
-deletes the releases of a name that has a package again.
+checking one does not conflict with each batch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import count
@@ -22,22 +20,16 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import continued_access, permissions
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.operations import jobs, locks
-from hexhub.errors import MemberTooOld
 from hexhub.schema import Job, OperationLock, PendingOperation
 
 PROGRESS_INTERVAL = timedelta(seconds=0.5)
 """Starting any job reads all jobs, and would keep conflicting with more frequent updates."""
 STOPPED = "Stopped before completion."
 LOST_ACCESS = "Stopped before completion, because the user who started it lost access."
-TOO_LARGE_FOR_OLD_MEMBERS = (
-    "This change is too large until every cluster member runs HexHub 0.4.0 or later. "
-    "Finish the upgrade, then try again."
-)
 
 T = TypeVar("T")
 
@@ -57,21 +49,6 @@ class Batch(Budget):
         """Shared with the next batch on this node. It may hold values of a failed transaction."""
         self.done = 0
         """The number of items that this batch completed, for the job's progress."""
-
-    def take_releases(self, items: Iterable[T]) -> Iterator[T]:
-        """Like `take`, for the releases of a name without a package.
-
-        A 0.3.0 member would serve those between batches, so it gets all in one transaction.
-        """
-        if cluster_version.all_members_run(self._tx, "0.4.0"):
-            yield from self.take(items)
-            return
-        for item in items:
-            self.reserve()
-            # `size` overestimates, and must not refuse a change that 0.3.0 could commit.
-            if self._tx.size > 2 * Transaction.SIZE_MAX:
-                raise MemberTooOld(TOO_LARGE_FOR_OLD_MEMBERS)
-            yield item
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +121,7 @@ def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) 
             id=next(id for id in ids if tx.get(Job, id) is None),
             kind=operation.kind,
             state=b"",
-            author=origin.to_author(tx),
+            author=origin.to_author(),
             started_with=continued_access.reference(origin.actor),
             done=batch.done,
             total=total,
@@ -153,13 +130,7 @@ def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) 
         )
         _save(tx, row, operation, following, "")
         started = Started(job=row.id)
-    if not cluster_version.all_members_run(tx, "0.4.0") and _exceeds_limit(tx):
-        raise MemberTooOld(TOO_LARGE_FOR_OLD_MEMBERS)
     return started
-
-
-def _exceeds_limit(tx: Transaction) -> bool:
-    return len(msgspec.msgpack.encode(tx.commit())) > Transaction.SIZE_MAX
 
 
 def run_batch(

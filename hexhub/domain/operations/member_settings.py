@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster import Transaction, View
-from hexhub.domain.core import cluster_version
 from hexhub.formats.configuration.strictness import (
     BACKUP_KEEP,
     INHERITED,
@@ -14,8 +13,6 @@ from hexhub.formats.configuration.strictness import (
     find_strictest,
 )
 from hexhub.schema import MemberSettings
-
-RELEASE = "0.6.0"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,8 +31,6 @@ class Published:
 
     rows: Mapping[str, MemberSettings]
     voters: frozenset[str]
-    inherits: bool = True
-    """False until the data is migrated."""
 
     @property
     def voter_rows(self) -> list[MemberSettings]:
@@ -58,7 +53,7 @@ def derive_effective(published: Published, member: str) -> dict[str, EffectiveVa
     effective = {}
     for name, own in published.rows[member].values.items():
         effective[name] = EffectiveValue(own.text)
-        if not published.inherits or name not in INHERITED or own.explicit or own.deliberate:
+        if name not in INHERITED or own.explicit or own.deliberate:
             continue
         offered = _offered_values(published, name)
         strictest = find_strictest(name, [own.text, *offered.values()])
@@ -100,7 +95,7 @@ def find_loosened(
 ) -> list[Loosened]:
     """List the settings that allow more once the cluster has only these members and voters."""
     rows = {name: row for name, row in before.rows.items() if name in members}
-    after = Published(rows=rows, voters=frozenset(voters), inherits=before.inherits)
+    after = Published(rows=rows, voters=frozenset(voters))
     affected: dict[tuple[str, str, str], list[str]] = {}
     for member in sorted(rows):
         old = derive_effective(before, member)
@@ -124,11 +119,6 @@ def _is_looser(name: str, old: EffectiveValue, new: EffectiveValue) -> bool:
 def read_rows(view: View) -> dict[str, MemberSettings]:
     """Return the stored rows by member. They may include those of former members."""
     return {row.member: row for row in view.scan(MemberSettings)}
-
-
-def is_inheritance_enabled(view: View) -> bool:
-    """Whether the migration that starts inheritance has run."""
-    return cluster_version.all_members_run(view, RELEASE)
 
 
 def publish(tx: Transaction, own: MemberSettings, departed: Iterable[str]) -> None:

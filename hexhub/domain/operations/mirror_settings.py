@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version, settings, validation
+from hexhub.domain.core import audit, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.upstream_options import OPTIONS, MirrorSettings
@@ -22,7 +22,6 @@ from hexhub.schema import MemberSettings, Setting
 
 MIRROR = "mirror"
 COMPLETE_VARIABLE = "HEXHUB_MIRROR_COMPLETE"
-COMPLETE_RELEASE = "0.10.0"
 
 NO_OVERRIDES = MirrorSettings()
 
@@ -72,7 +71,7 @@ def parse_form(
 
 
 def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> None:
-    """Store the overrides for all nodes. Raises Invalid for values out of range, and MemberTooOld."""
+    """Store the overrides for all nodes. Raises Invalid for values out of range."""
     for name, option in OPTIONS.items():
         value, (least, greatest) = getattr(new, name), option.bounds
         if value is not None and not least <= value <= greatest:
@@ -80,8 +79,6 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
     old = current(tx)
     if new == old:
         return
-    if new.complete not in (None, old.complete):  # an older member's write would drop it
-        cluster_version.require(tx, COMPLETE_RELEASE, "the complete mirror")
     stored = {
         name: each for name, each in asdict(new).items() if each != getattr(NO_OVERRIDES, name)
     }

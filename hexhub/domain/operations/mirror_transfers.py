@@ -11,12 +11,11 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
+from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import AbsentFile, MirrorTransfer
 
-EXCEPTIONS_RELEASE = "0.11.0"
 PATH_LENGTH_MAX = 400
 """Keys of `AbsentFile` are truncated to this, because the upstream can list any version."""
 
@@ -34,7 +33,7 @@ class TransferState:
     def describe(self, now: datetime) -> str:
         """Return one sentence without its capital letter and period."""
         newest, days = self.newest, max(0, (now - self.newest.created_at).days)
-        age = f"{days} day{'s' * (days > 1)} old" if days else "less than a day old"
+        age = f"{pluralize(days, 'day')} old" if days else "less than a day old"
         text = f"{newest.name} of {newest.created_at:%Y-%m-%d %H:%M} UTC, {age}"
         if self.missing:
             text += f"; skipped or imported only in part: {', '.join(self.missing)}"
@@ -42,13 +41,10 @@ class TransferState:
 
 
 def begin(tx: Transaction, origin: Origin, transfer: MirrorTransfer, now: datetime) -> int:
-    """Record a transfer, and return how many of its batches to skip. Raises MemberTooOld.
+    """Record a transfer, and return how many of its batches to skip.
 
     A finished one starts over, which replaces any file that was lost or evicted since.
     """
-    cluster_version.require(tx, COMPLETE_RELEASE, "the import of a complete mirror")
-    if transfer.format > 3:
-        cluster_version.require(tx, EXCEPTIONS_RELEASE, f"the import of format {transfer.format}")
     audit.record(tx, origin, "mirror.import", {"name": transfer.name, "id": transfer.id}, now)
     if (old := tx.get(MirrorTransfer, transfer.id)) is None:
         tx.put(transfer)
@@ -71,7 +67,7 @@ def record_manifest(
 ) -> None:
     """Record a part of a transfer's exceptions, and whether its other files were intact."""
     row = tx.get(MirrorTransfer, id)
-    if row is None or not cluster_version.all_members_run(tx, EXCEPTIONS_RELEASE):
+    if row is None:
         return
     row = replace(row, has_all_files=has_all_files)
     tx.put(replace(row, base_repeats=tuple(repeats), is_intact=row.is_intact or is_intact))
@@ -82,7 +78,7 @@ def record_manifest(
 
 def record_eviction(tx: Transaction, path: str) -> None:
     """Mark a deleted file, because format 3 cannot show whether the exporting hub had it."""
-    if cluster_version.all_members_run(tx, EXCEPTIONS_RELEASE) and any(tx.scan(MirrorTransfer)):
+    if any(tx.scan(MirrorTransfer)):
         tx.put(replace(tx.get(AbsentFile, path) or AbsentFile(path=path), was_evicted=True))
 
 

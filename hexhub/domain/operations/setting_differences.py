@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from hexhub.domain.operations.member_settings import EffectiveValue, Published, derive_effective
 
-Kind: TypeAlias = Literal["conflict", "inherited", "pending", "deliberate", "unknown"]
-"""Only a `conflict` is an error. A `pending` value is inherited once the data is migrated."""
+Kind: TypeAlias = Literal["conflict", "inherited", "deliberate", "unknown"]
+"""Only a `conflict` is an error."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,6 @@ def compare(published: Published, members: Collection[str]) -> list[Difference]:
     """List the differences among these members, by setting."""
     rows = {name: published.rows[name] for name in sorted(members) if name in published.rows}
     current = {name: derive_effective(published, name) for name in rows}
-    migrated = {name: derive_effective(replace(published, inherits=True), name) for name in rows}
     differences: list[Difference] = []
     for setting in sorted({name for row in rows.values() for name in row.values}):
         compared: dict[str, str] = {}
@@ -37,8 +36,8 @@ def compare(published: Published, members: Collection[str]) -> list[Difference]:
                 group = deliberate if local.deliberate else compared
                 group[member] = current[member][setting].text
         differences += _find_conflict(setting, compared)
-        values = {member: migrated[member][setting] for member in compared}
-        differences += _find_inherited(setting, values, is_pending=not published.inherits)
+        values = {member: current[member][setting] for member in compared}
+        differences += _find_inherited(setting, values)
         if deliberate and len({*compared.values(), *deliberate.values()}) > 1:
             message = f"{setting} is deliberately {_describe(deliberate)}"
             differences.append(Difference("deliberate", setting, list(deliberate), message))
@@ -55,19 +54,13 @@ def _find_conflict(setting: str, values: Mapping[str, str]) -> Iterator[Differen
         yield Difference("conflict", setting, minority, f"{setting} differs: {_describe(values)}")
 
 
-def _find_inherited(
-    setting: str, values: Mapping[str, EffectiveValue], *, is_pending: bool
-) -> Iterator[Difference]:
+def _find_inherited(setting: str, values: Mapping[str, EffectiveValue]) -> Iterator[Difference]:
     members = [name for name, value in values.items() if value.inherited_from]
     if not members:
         return
     value = values[members[0]]
     origin = f"inherited from {', '.join(value.inherited_from)} on {', '.join(members)}"
-    if is_pending:
-        message = f"after the migration, {setting}={value.text} will be {origin}"
-        yield Difference("pending", setting, members, message)
-    else:
-        yield Difference("inherited", setting, members, f"{setting}={value.text} is {origin}")
+    yield Difference("inherited", setting, members, f"{setting}={value.text} is {origin}")
 
 
 def _group_by_value(values: Mapping[str, str]) -> dict[str, list[str]]:

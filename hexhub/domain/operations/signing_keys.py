@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version, encryption, settings
+from hexhub.domain.core import audit, encryption, settings
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.formats.crypto import sealed, signing_key
@@ -66,9 +66,8 @@ def rotate(
     """Overwrite the private key whose fingerprint is `replaces`, and retain its public key.
 
     Naming the old key stops a retried request or a second operator from rotating twice.
-    Raises MemberTooOld, StaleRootSecret, Invalid.
+    Raises StaleRootSecret, Invalid.
     """
-    cluster_version.require(tx, "0.3.0", "signing key rotation")
     old = private_key(tx, root)
     if old is None:
         raise encryption.StaleRootSecret

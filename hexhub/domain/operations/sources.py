@@ -13,7 +13,7 @@ from typing import TypeVar
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.errors import BadUpstreamResponse, Forbidden, Invalid, Malformed, NotFound
@@ -51,10 +51,8 @@ def parse(text: str) -> OutboundUrl:
 
 
 def allow(tx: Transaction, origin: Origin, text: str, now: datetime) -> AllowedSource:
-    """Add a source, or change its scheme. Raises Invalid, MemberTooOld."""
+    """Add a source, or change its scheme. Raises Invalid."""
     url = parse(text)
-    # An older member's garbage collection would delete the content.
-    cluster_version.require(tx, "0.4.0", "an allowed source")
     before = tx.get(AllowedSource, url.location)
     if before is not None and before.scheme == url.scheme:
         return before

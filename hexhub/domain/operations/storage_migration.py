@@ -15,7 +15,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version, settings
+from hexhub.domain.core import audit, settings
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import storage_locations
 from hexhub.errors import StateConflict
@@ -57,16 +57,10 @@ def current(view: View, cluster: str) -> Migration | None:
     return migration if migration and migration.cluster == cluster else None
 
 
-def require_supported(view: View) -> None:
-    """Raise MemberTooOld while a member could write to only one of the storages."""
-    cluster_version.require(view, "0.4.0", "storage migration")
-
-
 def start(
     tx: Transaction, origin: Origin, migration: Migration, buckets: Mapping[str, str]
 ) -> None:
     """Begin a migration. `buckets` are the voters' verified locations. Raises StateConflict."""
-    require_supported(tx)
     if current(tx, migration.cluster) is not None:
         raise StateConflict(
             "a storage migration is in progress: see `hexhub storage migration status`"

@@ -11,7 +11,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.catalog import advisories
-from hexhub.domain.core import audit, cluster_version, settings, validation
+from hexhub.domain.core import audit, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, cached_files, locks
 from hexhub.errors import Invalid, Malformed, NotFound
@@ -138,9 +138,7 @@ def edited(before: NamedUpstream | None, name: str, edit: Edit, now: datetime) -
 
 
 def validate_new(view: View, name: str) -> None:
-    """Raise Invalid or MemberTooOld unless an upstream with this name can be added."""
-    # An older member's garbage collection would delete the files.
-    cluster_version.require(view, "0.4.0", "another upstream")
+    """Raise Invalid unless an upstream with this name can be added."""
     problem = None
     if not NAME.fullmatch(name):
         problem = "must be at most 64 letters, digits, dots, hyphens or underscores"
@@ -165,7 +163,7 @@ def require_organization(view: View, name: str) -> None:
 
 
 def save(tx: Transaction, origin: Origin, row: NamedUpstream, now: datetime) -> NamedUpstream:
-    """Add or replace an upstream. Raises Invalid, Locked, MemberTooOld."""
+    """Add or replace an upstream. Raises Invalid, Locked."""
     before = tx.get(NamedUpstream, row.name) if NAME.fullmatch(row.name) else None
     if before is None:
         validate_new(tx, row.name)
@@ -190,7 +188,7 @@ def save(tx: Transaction, origin: Origin, row: NamedUpstream, now: datetime) -> 
 
 
 def add(tx: Transaction, origin: Origin, name: str, edit: Edit, now: datetime) -> NamedUpstream:
-    """Add an upstream. Raises Invalid, Locked, MemberTooOld."""
+    """Add an upstream. Raises Invalid, Locked."""
     validate_new(tx, name)
     return save(tx, origin, edited(None, name, edit, now), now)
 

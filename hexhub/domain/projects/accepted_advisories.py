@@ -9,7 +9,7 @@ from datetime import datetime
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.projects import projects
 from hexhub.domain.rules import advisory_exemptions
@@ -93,7 +93,6 @@ def accept(
     if before is None and tx.count(AcceptedAdvisory, name) >= PER_ORGANIZATION_MAX:
         limit = f"{PER_ORGANIZATION_MAX:,} acceptances per organization"
         raise Invalid({"advisory": f"exceeds the limit of {limit}; revoke expired ones"})
-    cluster_version.require(tx, "0.2.0", "accepting an advisory")
     tx.put(row)
     audit.record(tx, origin, "advisory.accept", _audit_params(row), now, organization=name)
     return row

@@ -26,7 +26,6 @@ from hexhub.domain.core import (
     audit,
     audit_params,
     change_notices,
-    cluster_version,
     governance,
     mail_queue,
     objects,
@@ -474,9 +473,6 @@ def publish_docs(
             if row is not None:
                 _withdraw(tx, origin, row, now)
             return docs.put(tx, origin, release, checksum, now, size=size)
-        # An older member would approve this row as a new release, which resets its publication
-        # time and makes a public release replaceable again.
-        cluster_version.require(tx, "0.2.0", "approval of new docs for a published release")
         if row is None or row.release.docs_checksum != checksum:
             package = tx.get(Package, repository, name)
             assert package is not None

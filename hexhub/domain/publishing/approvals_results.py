@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
-from hexhub.domain.core import cluster_version, objects
+from hexhub.domain.core import objects
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import NotFound
 from hexhub.formats.crypto.checksum import sha256
@@ -43,9 +43,7 @@ def conclude(tx: Transaction, row: StagedRelease, status: str, now: datetime) ->
     published = tx.get(Release, row.repository, row.package, row.version)
     if published and status != APPROVED:  # so that a removal erases the discarded uploads too
         tx.put(objects.superseding(published, row.release))
-    # An older member would not delete the result when the version is uploaded again.
-    if cluster_version.all_members_run(tx, "0.7.0"):
-        tx.put(describe(row, status, now))
+    tx.put(describe(row, status, now))
 
 
 def discard(tx: Transaction, release: Release, *, docs_only: bool) -> None:

@@ -114,11 +114,6 @@ def is_grant(rule: Rule) -> bool:
     return rule.kind in ALLOWING or (rule.value or "").startswith("allow ")
 
 
-def names_exactly(rule: Rule, name: str) -> bool:
-    """Whether a rule's pattern matches a name in its letter case."""
-    return fnmatchcase(name, rule.pattern)
-
-
 def matches(rule: Rule, name: str, version: str) -> bool:
     """Whether a rule's pattern and requirement select a release."""
     return _matches_name(rule, name) and _matches_version(rule, version)
@@ -127,7 +122,7 @@ def matches(rule: Rule, name: str, version: str) -> bool:
 def _matches_name(rule: Rule, name: str) -> bool:
     """A block ignores case. A grant must not, or it would cover a package that imitates a name."""
     if is_grant(rule):
-        return names_exactly(rule, name)
+        return fnmatchcase(name, rule.pattern)
     return fnmatchcase(name.lower(), rule.pattern.lower())
 
 

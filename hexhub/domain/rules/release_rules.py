@@ -14,7 +14,7 @@ from typing import Any, TypeAlias
 
 from cluster import Transaction, View
 from hexhub.domain.auth import revocations
-from hexhub.domain.core import audit, cluster_version, typed_names
+from hexhub.domain.core import audit, typed_names
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import advisory_exemptions, license_rules
 from hexhub.domain.rules.precedence import RuleSet
@@ -230,16 +230,8 @@ def suggest(view: View, id: str) -> list[str]:
 def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
     require_repository(tx, rule.repository)
-    if tx.get(NamedUpstream, rule.repository) is not None:
-        if rule.kind != "deny":
-            raise NotFound(f"{rule.repository} is a vendor repository, which has only deny rules")
-        cluster_version.require(tx, "0.7.0", "rules for a vendor repository")
-    if rule.kind == license_rules.KIND:
-        cluster_version.require_after_first_release(tx, "license rules")
-    if rule.kind in rule_names.NARROW.values():
-        cluster_version.require(tx, "0.8.0", f"an {rule.kind} rule")
-    if rule.kind == DESPITE_ADVISORY:
-        cluster_version.require(tx, "0.10.0", f"an {rule.kind} rule")
+    if tx.get(NamedUpstream, rule.repository) is not None and rule.kind != "deny":
+        raise NotFound(f"{rule.repository} is a vendor repository, which has only deny rules")
     tx.put(rule)
     if rule.kind not in rule_names.ALLOWING:
         revocations.mark_block(tx, rule.repository)

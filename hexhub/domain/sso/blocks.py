@@ -12,12 +12,10 @@ from datetime import datetime, timedelta
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import sso_confirmation
-from hexhub.domain.core import cluster_version, sso_issuers
+from hexhub.domain.core import sso_issuers
 from hexhub.domain.core.budget import Budget
 from hexhub.schema import Identity, SsoBlock, User
 
-RELEASE = "0.11.0"
-"""An earlier member ignores the markers, and would not delete one at a sign-in."""
 WAIT_MIN = timedelta(days=14)
 
 
@@ -50,8 +48,6 @@ def _derive(
 
 def find_outdated(view: View, now: datetime) -> tuple[list[str], list[datetime]]:
     """Return the accounts and confirmations for `update`. This reads whole tables."""
-    if not cluster_version.all_members_run(view, RELEASE):
-        return [], []
     is_on = sso_confirmation.duration(view) is not None
     confirmations = list_confirmations(view) if is_on else []
     names = (row.username for row in (view.scan(User) if is_on else view.scan(SsoBlock)))
@@ -79,8 +75,7 @@ def update(
 def begin(tx: Transaction, username: str, now: datetime) -> None:
     """Mark a block that starts now, although the account's deadline is earlier."""
     if (
-        cluster_version.all_members_run(tx, RELEASE)
-        and sso_confirmation.is_blocked(tx, username, now)
+        sso_confirmation.is_blocked(tx, username, now)
         and sso_confirmation.find_marker(tx, username) is None
     ):
         confirmed_at = sso_confirmation.confirmed_at(tx, username)

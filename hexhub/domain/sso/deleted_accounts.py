@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hexhub.domain.accounts import users
-from hexhub.domain.core import audit, change_notices, cluster_version, suspension_state
+from hexhub.domain.core import audit, change_notices, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.suspension_state import DIRECTORY_USER
@@ -49,9 +49,6 @@ def _digests(view: View, user: User, sources: frozenset[str]) -> set[str]:
 
 def _notice(view: View, username: str) -> ChangeNotice:
     kind = NoticeKind.REMAINING_SUSPENSION
-    if not cluster_version.all_members_run(view, "0.8.0"):
-        text = f"Members before 0.8.0 let {username} create another account with SSO."
-        return ChangeNotice(kind, text, "Deactivate the user at the identity provider.")
     text = f"{username} remains suspended, and cannot create another account with SSO."
     command = format_command("hexhub user resume", username)
     return ChangeNotice(

@@ -14,7 +14,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import sessions, sso_confirmation, users
-from hexhub.domain.core import audit, cluster_version, suspension_state
+from hexhub.domain.core import audit, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import (
     blocks,
@@ -126,8 +126,6 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
     uses_scim = next(tx.scan(ScimUser), None) is not None
     for account in list(tx.find(ScimAccount, "user", username)):
         if uses_scim or account.suspended_at is not None:
-            # An older member ignores `unlinked`, and links the account again at the next sign-in.
-            cluster_version.require(tx, "0.2.0", "unlinking of accounts that SCIM manages")
             tx.put(msgspec.structs.replace(account, unlinked=True))
         else:
             tx.delete(account)

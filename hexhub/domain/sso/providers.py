@@ -12,10 +12,9 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.sso_issuers import REPLACED, RETIRED, SETTING, load, load_retired
-from hexhub.domain.sso import blocks, requirement
 from hexhub.errors import Invalid, Unavailable
 from hexhub.schema import Setting
 
@@ -95,9 +94,7 @@ def move(
     if chosen:
         params: audit.Params = {"issuer": issuer, "from": chosen, "new_provider": not same}
         audit.record(tx, origin, "sso.move", params, now)
-        if not same and cluster_version.all_members_run(tx, blocks.RELEASE):
+        if not same:
             retired = load_retired(tx) | {url for url in chosen if known[url] != REPLACED}
             tx.put(Setting(name=RETIRED, value=msgspec.json.encode(sorted(retired))))
-        elif not same:
-            requirement.warn_of_blocked(tx, now)
     return chosen

@@ -23,7 +23,7 @@ from hexhub.domain.accounts.sso_confirmation import (
     Change,
     FirstPeriod,
 )
-from hexhub.domain.core import audit, change_notices, cluster_version, validation
+from hexhub.domain.core import audit, change_notices, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.core.typed_names import abbreviate
@@ -33,7 +33,6 @@ from hexhub.formats.configuration.durations import parse_duration
 from hexhub.schema import Setting, SsoExemption, User
 
 OFF = "off"
-RELEASE = "0.10.0"
 HOUR = timedelta(hours=1)
 HOURS_MAX = 365 * 24
 NAMES_SHOWN = 10
@@ -59,7 +58,7 @@ def format_duration(duration: timedelta | None) -> str:
 
 
 def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: datetime) -> None:
-    """Set the duration, or with None turn the requirement off. Raises MemberTooOld."""
+    """Set the duration, or with None turn the requirement off."""
     tx.mark_revocation()
     if duration == (before := sso_confirmation.duration(tx)):
         return
@@ -70,7 +69,6 @@ def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: dateti
     if duration is None:
         tx.delete(Setting(name=DURATION, value=b""))
     else:
-        cluster_version.require(tx, RELEASE, "the SSO requirement")
         tx.put(Setting(name=DURATION, value=str(duration // HOUR).encode()))
         first = sso_confirmation.first_period(tx) or FirstPeriod(now, now + duration)
         if now < first.end:
@@ -84,17 +82,14 @@ def put(tx: Transaction, origin: Origin, duration: timedelta | None, now: dateti
 
 
 def _record_change(tx: Transaction, before: timedelta | None, change: Change) -> None:
-    # An earlier member's changes would be missing from the list.
-    if cluster_version.all_members_run(tx, blocks.RELEASE):
-        first = sso_confirmation.first_period(tx)
-        earlier = sso_confirmation.changes(tx) or ([Change(first.start, before)] if first else [])
-        tx.put(Setting(name=CHANGES, value=msgspec.json.encode([*earlier[-CHANGES_MAX:], change])))
+    first = sso_confirmation.first_period(tx)
+    earlier = sso_confirmation.changes(tx) or ([Change(first.start, before)] if first else [])
+    tx.put(Setting(name=CHANGES, value=msgspec.json.encode([*earlier[-CHANGES_MAX:], change])))
 
 
 def exempt(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
-    """Exempt an account, or reserve its name until it is created. Raises Invalid, MemberTooOld."""
+    """Exempt an account, or reserve its name until it is created. Raises Invalid."""
     validation.check({"username": validation.username(username)})
-    cluster_version.require(tx, RELEASE, "SSO exemptions")
     tx.mark_revocation()  # so that replicas accept the account's next request
     blocks.end(tx, username)
     if tx.get(SsoExemption, username) is None:
@@ -103,7 +98,7 @@ def exempt(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
 
 
 def exempt_account(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
-    """Exempt an existing account. Raises NotFound, MemberTooOld."""
+    """Exempt an existing account. Raises NotFound."""
     exempt(tx, origin, users.find(tx, username).username, now)
 
 

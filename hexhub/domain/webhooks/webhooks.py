@@ -15,7 +15,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, permissions
-from hexhub.domain.core import audit, cluster_version, events
+from hexhub.domain.core import audit, events
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.formats.network import webhooks_chat
@@ -94,7 +94,6 @@ def save(tx: Transaction, origin: Origin, row: Hook, now: datetime) -> Hook:
             row, id=now.strftime("%Y%m%d%H%M%S%f"), made_by=origin.creator
         )
     row = msgspec.structs.replace(row, updated_at=now)
-    cluster_version.require_after_first_release(tx, "webhooks")
     tx.put(row)
     _audit(tx, origin, "hook.add" if new else "hook.change", row, now)
     return row

@@ -8,16 +8,18 @@ import zipfile
 import zlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 import msgspec
 
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import cvss_score, osv_ranges
 from hexhub.formats.advisories.osv_ranges import Range
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.dependencies import package_urls
 from hexhub.formats.dependencies.package_urls import PackageName
 from hexhub.formats.text import text_file
+from hexhub.formats.text.times import parse_utc
 
 ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
 SUMMARY_LENGTH_MAX = 500
@@ -164,7 +166,7 @@ def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[t
         raise ValueError("the file is empty")
     try:
         value = msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         if text.lstrip().partition("\n")[0].strip() in ("{", "["):
             raise  # one damaged document, not JSON lines
     else:
@@ -175,7 +177,7 @@ def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[t
         try:
             if line.strip():
                 yield f"{prefix}line {number}", msgspec.json.decode(line)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        except DECODE_ERRORS as error:
             _skip(problems, f"{prefix}line {number}", error)
 
 
@@ -242,9 +244,8 @@ def _timestamp(value: dict[object, object], field: str, id: str) -> datetime | N
     if text is None:
         return None
     try:
-        moment = datetime.fromisoformat(str(text))
-        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+        return parse_utc(str(text))
+    except ValueError:
         raise Malformed(f"{id}: {field} must be an ISO 8601 timestamp") from None
 
 

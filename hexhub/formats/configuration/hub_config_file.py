@@ -14,7 +14,7 @@ import msgspec
 from msgspec import inspect
 
 from hexhub.errors import Malformed
-from hexhub.formats.configuration import digit_groups
+from hexhub.formats.configuration import booleans, digit_groups
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.rule_names import REASON_SEPARATOR, normalize_age
 from hexhub.formats.configuration.sizes import describe_size, parse_size
@@ -26,9 +26,7 @@ CHARACTERS_MAX = 16 << 20
 """Both limits apply after aliases are expanded."""
 NUMBER_MAX = 1 << 62
 DIRECTIVES_MAX = 100
-BOOLEANS = dict.fromkeys(("true", "yes", "on", "y", "1"), True) | dict.fromkeys(
-    ("false", "no", "off", "n", "0"), False
-)
+BOOLEANS = booleans.WORDS | {"y": True, "n": False}  # YAML 1.1 has these too
 NULL = "tag:yaml.org,2002:null"
 MERGE = "tag:yaml.org,2002:merge"
 SURROGATES = re.compile(r"\\\\|\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})", flags=re.IGNORECASE)
@@ -245,38 +243,15 @@ def read(
     """
     if text.count("%TAG") > DIRECTIVES_MAX:  # libyaml compares each with all others
         raise Malformed(f"more than {DIRECTIVES_MAX} %TAG directives")
-    found: list[HubFile] = []
-    errors: list[Malformed] = []
+    text = text.removeprefix("\ufeff")
+    if text.lstrip().startswith("{"):
+        text = SURROGATES.sub(_join_surrogates, text)
     warnings: list[str] = []
-    for each in _without_tabs(text.removeprefix("\ufeff")):
-        try:
-            found.append(_read(each, _Reader(secrets, check_rule, warnings.append)))
-        except Malformed as error:
-            errors.append(error)
-    if not found:
-        raise errors[0]
-    if any(each != found[0] for each in found):
-        raise Malformed("the indentation mixes tabs and spaces and is ambiguous: use spaces")
+    found = _read(text, _Reader(secrets, check_rule, warnings.append))
     if warn is not None:
         for warning in dict.fromkeys(warnings):
             warn(warning)
-    return found[0]
-
-
-def _without_tabs(text: str) -> list[str]:
-    """Expand leading tabs, which YAML forbids. Return one candidate per common tab width."""
-    if "-\t" in text:
-        text = re.sub(r"^([ \t]*-)\t", r"\1 ", text, flags=re.MULTILINE)
-    if text.lstrip().startswith("{"):
-        text = SURROGATES.sub(_join_surrogates, text)
-    elif text.startswith("\t") or "\n\t" in text:
-        return [_expand_tabs(text, width) for width in (8, 4, 2)]
-    return [text]
-
-
-def _expand_tabs(text: str, width: int) -> str:
-    tabs = re.compile(r"^\t[\t ]*", flags=re.MULTILINE)
-    return tabs.sub(lambda found: found[0].expandtabs(width), text)
+    return found
 
 
 def _join_surrogates(found: re.Match[str]) -> str:

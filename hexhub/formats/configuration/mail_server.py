@@ -9,12 +9,10 @@ from email.headerregistry import Address, HeaderRegistry
 from urllib.parse import unquote, urlsplit
 
 from hexhub.errors import Malformed
+from hexhub.formats.configuration import booleans
+from hexhub.formats.network import ip_addresses
 
 OPTIONS = ("tls", "verify", "ca")
-BOOLEANS = {
-    **dict.fromkeys(("true", "yes", "on", "1"), True),
-    **dict.fromkeys(("false", "no", "off", "0"), False),
-}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,14 +50,14 @@ def parse(url: str) -> MailServer:
     start_tls = _boolean_option(options, "tls")
     if secure and start_tls is False:
         raise Malformed("must not combine tls=no with smtps://: use smtp://")
-    if start_tls is None and parts.password and not _is_loopback(parts.hostname):
+    if start_tls is None and parts.password and not ip_addresses.is_loopback(parts.hostname):
         start_tls = True  # or anyone on the path could remove the offer, and read the password
     verify, ca_file = _boolean_option(options, "verify"), options.get("ca") or None
     if ca_file is not None and not ca_file.startswith("/"):
         raise Malformed("must use an absolute path for ca=")
     if verify is None:
         # A mail server on this machine usually has a self-signed certificate.
-        verify = ca_file is not None or not _is_loopback(parts.hostname)
+        verify = ca_file is not None or not ip_addresses.is_loopback(parts.hostname)
     return MailServer(
         host=parts.hostname,
         port=port or (465 if secure else 25),
@@ -76,17 +74,10 @@ def parse(url: str) -> MailServer:
 def _boolean_option(options: dict[str, str], name: str) -> bool | None:
     if name not in options:
         return None
-    found = BOOLEANS.get(options[name].lower())
+    found = booleans.WORDS.get(options[name].lower())
     if found is None:
         raise Malformed(f"must use {name}=yes or {name}=no")
     return found
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 def parse_sender(text: str) -> Address:

@@ -11,10 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from hexhub.errors import Malformed
+from hexhub.formats.configuration import booleans
 
 LIMIT_MAX = 1_000_000
-_WORDS = {"true": True, "on": True, "1": True, "yes": True}
-_NO = frozenset({"false", "off", "0", "no"})
 
 READ, WRITE, PUBLISH, AUTH = "read", "write", "publish", "auth"
 GROUPS = (READ, WRITE, PUBLISH, AUTH)
@@ -65,10 +64,10 @@ class RateLimits:
 def parse(text: str) -> RateLimits:
     """Parse the setting. Omitted limits default to those of hex.pm. Raises Malformed."""
     word = text.strip().lower()
-    if word in _NO:
+    if booleans.WORDS.get(word) is False:
         return RateLimits(enabled=False)
     limits = RateLimits()
-    if word in _WORDS:
+    if booleans.WORDS.get(word):
         return limits
     pairs = [item for item in re.split(r"[,\s]+", word) if item]
     for pair in pairs:

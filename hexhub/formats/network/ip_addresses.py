@@ -70,3 +70,25 @@ def subscriber_network(text: str, address: Address | None = None) -> str:
 def in_networks(address: Address, networks: Iterable[Network]) -> bool:
     """Whether an address is in one of these networks."""
     return any(address.version == network.version and address in network for network in networks)
+
+
+def is_loopback(host: str) -> bool:
+    """Whether a host is this machine, decided without trusting DNS."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def is_blocked(address: Address | None, blocked: Sequence[Network]) -> bool:
+    """Whether the operator has blocked a client. None is a peer without an IP address."""
+    return address is not None and in_networks(address, blocked)
+
+
+def is_exempt(
+    address: Address | None, unlimited: Sequence[Network], proxies: Sequence[Network]
+) -> bool:
+    """Whether no rate limit applies to a client. Behind a proxy, loopback may be that proxy."""
+    if address is None:
+        return False
+    return (address.is_loopback and not proxies) or in_networks(address, unlimited)

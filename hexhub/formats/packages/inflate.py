@@ -12,12 +12,17 @@ GZIP = 31  # zlib's window bits for one gzip member
 
 
 def inflate(
-    pieces: Iterable[bytes | memoryview], *, size_max: int, too_big: str
+    pieces: Iterable[bytes | memoryview],
+    *,
+    size_max: int,
+    too_big: str,
+    allow_trailing: bool = False,
 ) -> Iterator[bytes]:
     """Decompress exactly one gzip member, yielding chunks of at most CHUNK_SIZE bytes.
 
     Raises Malformed with the message `too_big` if the output exceeds `size_max` bytes. Also raises
-    Malformed if the stream is not gzip, is truncated, fails its CRC check or has trailing data.
+    Malformed if the stream is not gzip, is truncated, fails its CRC check or has trailing data,
+    which `allow_trailing` ignores.
     """
     stream = zlib.decompressobj(GZIP)
     size = 0
@@ -33,6 +38,8 @@ def inflate(
                     raise Malformed(too_big)
                 if chunk:
                     yield chunk
+                if stream.eof and allow_trailing:
+                    return
                 if stream.unused_data:
                     raise Malformed("bytes after the gzip member")
                 data = stream.unconsumed_tail

@@ -26,13 +26,11 @@ __all__ = [
     "METADATA_SIZE_MAX",
     "TARBALL_SIZE_MAX",
     "Buffer",
-    "NotSmall",
     "Tarball",
     "read",
     "read_files",
     "read_head_metadata",
     "read_metadata",
-    "read_small",
 ]
 
 T = TypeVar("T")
@@ -41,8 +39,6 @@ TARBALL_SIZE_MAX = 134_217_728  # bytes; HEXHUB_PACKAGE_SIZE sets a hub's lower 
 VERSION_SIZE_MAX = 32
 CHECKSUM_SIZE_MAX = 128
 WARNINGS_MAX = 20
-QUICK_METADATA_MAX = 4 * 1024
-QUICK_CONTENTS_MAX = 128 * 1024
 """Uncompressed size that typically takes 0.5 ms to read, and 8 ms at worst."""
 RESERVED_FILE = "hex_metadata.config"  # clients write this file beside the contents
 
@@ -77,24 +73,12 @@ class Tarball:
     warnings: tuple[str, ...] = ()
 
 
-class NotSmall(Exception):
-    """The tarball is too large to read on the event loop. It may still be valid."""
-
-
 def read(data: Buffer) -> Tarball:
     """Parse and fully validate a tarball. Raises Malformed.
 
     The contents are streamed, so only the metadata and the file list are held in memory.
     """
     return _read(data, contents=True)
-
-
-def read_small(data: Buffer) -> Tarball:
-    """Like `read`, but raise NotSmall unless the tarball is small enough for the event loop.
-
-    A thread does not help with small tarballs: it holds the GIL, so the loop waits just as long.
-    """
-    return _read(data, contents=True, quick=True)
 
 
 def read_metadata(data: Buffer) -> Tarball:
@@ -105,7 +89,7 @@ def read_metadata(data: Buffer) -> Tarball:
 def read_files(data: bytes) -> Iterator[tuple[ArchiveEntry, bytes]]:
     """Yield each entry with its content. Raises Malformed, possibly after the last entry."""
     archive = _outer_files(memoryview(data))["contents.tar.gz"]
-    for entry, chunks in _contents(archive, FileTree(), quick=False):
+    for entry, chunks in _contents(archive, FileTree()):
         yield entry, b"".join(chunks)
 
 
@@ -120,17 +104,17 @@ def read_head_metadata(head: bytes) -> dict[str, object] | None:
     return None
 
 
-def _read(data: Buffer, *, contents: bool, quick: bool = False) -> Tarball:
+def _read(data: Buffer, *, contents: bool) -> Tarball:
     with memoryview(data) as view:
         try:
-            return _read_view(view, contents=contents, quick=quick)
+            return _read_view(view, contents=contents)
         except Malformed as error:
             problem = str(error)
     # Raise a new error: the original traceback references the view, which prevents closing an mmap.
     raise Malformed(problem)
 
 
-def _read_view(view: memoryview, *, contents: bool, quick: bool) -> Tarball:
+def _read_view(view: memoryview, *, contents: bool) -> Tarball:
     if len(view) > TARBALL_SIZE_MAX:
         raise Malformed("too big")
     files = _outer_files(view)
@@ -138,12 +122,10 @@ def _read_view(view: memoryview, *, contents: bool, quick: bool) -> Tarball:
     if bytes(version) != b"3":
         raise Malformed(f"unsupported version: <<{quoted(bytes(version).decode('latin-1'))}>>")
     inner_checksum = _check_inner(bytes(checksum), (version, config, archive))
-    if quick and len(config) > QUICK_METADATA_MAX:
-        raise NotSmall
     metadata = _metadata(bytes(config))
     tree = FileTree()
     if contents:
-        for _ in _contents(archive, tree, quick=quick):
+        for _ in _contents(archive, tree):
             pass
     return Tarball(
         name=_text(metadata.get("name")),
@@ -224,23 +206,13 @@ def _check_strings(value: object) -> None:
 
 
 def _contents(
-    archive: memoryview, tree: FileTree, *, quick: bool
+    archive: memoryview, tree: FileTree
 ) -> Iterator[tuple[ArchiveEntry, Iterator[bytes | memoryview]]]:
     """Yield the entries of contents.tar.gz with their data, then validate the whole tree."""
     tar = inflate([archive], size_max=tar_size_max(), too_big="too big (uncompressed)")
-    if quick:
-        tar = _at_most(QUICK_CONTENTS_MAX, tar)
     yield from _prefixed("inner tarball error, ", tree.read(tar))
     if any(name.lower() == RESERVED_FILE for name in tree.top_level_names()):
         raise Malformed(f"inner tarball error, {RESERVED_FILE}: the name is reserved")
-
-
-def _at_most(size: int, chunks: Iterator[bytes]) -> Iterator[bytes]:
-    for chunk in chunks:
-        size -= len(chunk)
-        if size < 0:
-            raise NotSmall
-        yield chunk
 
 
 def _prefixed(prefix: str, items: Iterator[T]) -> Iterator[T]:

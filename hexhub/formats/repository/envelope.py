@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.hashes import SHA512
 from google.protobuf.message import DecodeError
 
 from hexhub.errors import Malformed
+from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.repository import registry_pb2 as pb
 
 GZIP = 31  # zlib wbits for a gzip member, with no timestamp or file name in the header
@@ -114,15 +115,8 @@ def _decode(body: bytes, size_max: int) -> pb.Signed:
 
 
 def _inflate(body: bytes, size_max: int) -> bytes:
-    inflate = zlib.decompressobj(GZIP)
+    too_big = f"more than {size_max} bytes uncompressed"
     try:
-        data = inflate.decompress(body, size_max + 1)
-    except zlib.error:
-        raise Malformed("registry resource: not gzip") from None
-    if len(data) > size_max:
-        raise Malformed(f"registry resource: more than {size_max} bytes uncompressed")
-    if not inflate.eof:
-        raise Malformed("registry resource: the gzip stream is truncated")
-    if inflate.unused_data:
-        raise Malformed("registry resource: bytes after the gzip member")
-    return data
+        return b"".join(inflate([body], size_max=size_max, too_big=too_big))
+    except Malformed as error:
+        raise Malformed(f"registry resource: {error}") from None

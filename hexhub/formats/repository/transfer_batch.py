@@ -12,6 +12,7 @@ from typing import Annotated
 import msgspec
 
 from hexhub.errors import Malformed
+from hexhub.formats.decoding import DECODE_ERRORS
 
 FILES_MAX = 1000
 USUAL_SIZE = 4 << 20
@@ -46,7 +47,7 @@ def decode(data: bytes) -> list[TransferredFile]:
     """Parse a batch. Raises Malformed."""
     try:
         files = msgspec.msgpack.decode(data, type=list[TransferredFile])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except DECODE_ERRORS as error:
         raise Malformed(f"not a batch of mirror files: {error}") from None
     if len(files) > 2 * FILES_MAX or not all(1970 <= each.at.year < 9999 for each in files):
         raise Malformed("the batch has too many files, or an invalid time")

@@ -5,15 +5,11 @@ from __future__ import annotations
 import codecs
 import re
 from dataclasses import dataclass
+from json import detect_encoding
 
-_MARKED = (
-    (codecs.BOM_UTF8, "utf-8-sig", "UTF-8 with a byte order mark"),
-    (codecs.BOM_UTF16_LE, "utf-16", "UTF-16"),
-    (codecs.BOM_UTF16_BE, "utf-16", "UTF-16"),
-)
+_MARKED = {"utf-8-sig": ("UTF-8 with a byte order mark", "utf-8"), "utf-16": ("UTF-16", "utf-16")}
 _NO_TEXT = re.compile(rb"[\x00-\x06\x0e-\x1a\x1c-\x1f]")
 """Control characters that indicate binary data. BEL, form feed and ESC do occur in source files."""
-_CHARSETS = {"utf-8-sig": "utf-8", "cp1252": "windows-1252", "latin-1": "iso-8859-1"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,21 +43,17 @@ def read(data: bytes, *, part: bool = False) -> Text | None:
 
     Files that are not UTF-8 are usually Latin-1, Erlang's former source encoding, or Windows-1252.
     """
-    for mark, codec, name in _MARKED:
-        if data.startswith(mark):
-            text = _decoded(data, codec, part)
-            return None if text is None else Text(text, name, _CHARSETS.get(codec, codec))
+    if (codec := detect_encoding(data)) in _MARKED:
+        text = _decoded(data, codec, part)
+        return None if text is None else Text(text, *_MARKED[codec])
     text = None if b"\0" in data else _decoded(data, "utf-8", part)
     if text is not None:
         return Text(text, "UTF-8", "utf-8")
     if _NO_TEXT.search(data):
         return None
-    for codec, name in (("cp1252", "Windows-1252"), ("latin-1", "Latin-1")):
-        text = _decoded(data, codec, part)
-        if text is not None:
-            shown = "Latin-1" if not re.search(rb"[\x80-\x9f]", data) else name
-            return Text(text, shown, _CHARSETS[codec])
-    return None
+    if re.search(rb"[\x80-\x9f]", data) and (text := _decoded(data, "cp1252", part)):
+        return Text(text, "Windows-1252", "windows-1252")
+    return Text(data.decode("latin-1"), "Latin-1", "iso-8859-1")
 
 
 def _decoded(data: bytes, codec: str, part: bool) -> str | None:

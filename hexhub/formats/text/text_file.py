@@ -2,22 +2,14 @@
 
 from __future__ import annotations
 
-import codecs
 from collections.abc import Iterator
-from io import IncrementalNewlineDecoder
+from io import BufferedReader, BytesIO, TextIOWrapper
+from json import detect_encoding
 from typing import BinaryIO
 
 from hexhub.errors import Malformed
 
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    # UTF-32 comes first, because its BOM starts with the UTF-16 BOM.
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-_PIECE = 64 * 1024
+ADVICE = "save the file as UTF-8 (or UTF-16 with a BOM)"
 
 
 def decode(data: bytes) -> str:
@@ -25,46 +17,18 @@ def decode(data: bytes) -> str:
 
     Legacy code pages are never guessed, because they cannot be told apart.
     """
-    encoding, mark = _detect_encoding(data)
     try:
-        return data[mark:].decode(encoding).replace("\r\n", "\n").replace("\r", "\n")
+        return TextIOWrapper(BytesIO(data), detect_encoding(data)).read()
     except UnicodeDecodeError as error:
-        raise _decode_error(encoding, data.count(b"\n", 0, mark + error.start) + 1) from None
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise Malformed(f"line {line} is not {error.encoding.upper()}: {ADVICE}") from None
 
 
 def read_lines(file: BinaryIO) -> Iterator[str]:
     """Stream the lines of a large file, decoded as in `decode`. Raises Malformed."""
-    piece = file.read(4)
-    encoding, mark = _detect_encoding(piece)
-    decoder = IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(), translate=True)
-    piece, pending, count = piece[mark:] or file.read(_PIECE), "", 0
+    buffered = BufferedReader(file)  # type: ignore[type-var]  # a pipe cannot seek back
     try:
-        while piece:
-            *whole, pending = (pending + decoder.decode(piece)).split("\n")
-            yield from whole
-            count += len(whole)
-            piece = file.read(_PIECE)
-        pending += decoder.decode(b"", final=True)
+        with TextIOWrapper(buffered, detect_encoding(buffered.peek(4))) as text:
+            yield from (line.removesuffix("\n") for line in text)
     except UnicodeDecodeError as error:
-        raise _decode_error(
-            encoding, count + error.object.count(b"\n", 0, error.start) + 1
-        ) from None
-    if pending:
-        yield pending
-
-
-def _detect_encoding(data: bytes) -> tuple[str, int]:
-    """Detect the encoding from the first bytes. Return it and the length of the BOM."""
-    for mark, encoding in _MARKS:
-        if data.startswith(mark):
-            return encoding, len(mark)
-    # Supported formats start with ASCII and contain no NUL, so a zero byte indicates UTF-16.
-    if data[1:2] == b"\0":
-        return "utf-16-le", 0
-    return ("utf-16-be" if data[:1] == b"\0" else "utf-8"), 0
-
-
-def _decode_error(encoding: str, line: int) -> Malformed:
-    if encoding != "utf-8":
-        return Malformed(f"is not valid {encoding.upper()}: save the file as UTF-8")
-    return Malformed(f"line {line} is not UTF-8: save the file as UTF-8 (or UTF-16 with a BOM)")
+        raise Malformed(f"is not {error.encoding.upper()}: {ADVICE}") from None

@@ -38,6 +38,8 @@ def compose(text: str) -> Node | None:
         documents = _Composer(yaml.parse(text, Loader=loader)).children(0)
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
+        if (mark := error.problem_mark) and text[mark.index : mark.index + 1] == "\t":
+            raise _error(line, "YAML does not allow a tab here: indent with spaces") from None
         raise _error(line, error.problem or "invalid YAML") from None
     except (yaml.YAMLError, ValueError) as error:
         raise Malformed(f"invalid YAML: {str(error).splitlines()[0][:200]}") from None

@@ -53,14 +53,9 @@ class AddressFilter:
         if not self._blocked and not counted:
             return True
         address = ip_addresses.parse(ip)
-        if address is None:
-            return not counted
-        if ip_addresses.in_networks(address, self._blocked):
+        if ip_addresses.is_blocked(address, self._blocked):
             return False
-        if not counted:
-            return True
-        near = address.is_loopback and not self._proxies
-        return near or ip_addresses.in_networks(address, self._unlimited)
+        return not counted or ip_addresses.is_exempt(address, self._unlimited, self._proxies)
 
 
 class CurrentAddressFilter:

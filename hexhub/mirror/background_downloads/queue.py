@@ -12,7 +12,6 @@ from dataclasses import replace
 from enum import IntEnum, auto
 
 from hexhub.clock import Clock
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations.cached_files import last_request
 from hexhub.errors import HubError, NotFound, StorageFull, Unavailable
 from hexhub.mirror.background_downloads.space import Space
@@ -111,7 +110,6 @@ class DownloadQueue:
             self._upstream.settings.read_ahead > 0
             and self._upstream.name == PUBLIC
             and not self._detection.is_hub_or_relay
-            and self._index.store.schema_number >= SCHEMA_OF_RELEASE["0.9.0"]
         )
 
     @property

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
-from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream
@@ -23,12 +21,7 @@ class CompleteMode:
     @property
     def is_active(self) -> bool:
         """Whether the setting is on, and the cluster and the upstream support it."""
-        return self.is_enabled and not self.awaits_upgrade and self.unmet_requirement is None
-
-    @property
-    def awaits_upgrade(self) -> bool:
-        """An older member would drop the mark of this mode's files, and back them up."""
-        return self._index.store.schema_number < SCHEMA_OF_RELEASE[COMPLETE_RELEASE]
+        return self.is_enabled and self.unmet_requirement is None
 
     @property
     def unmet_requirement(self) -> str | None:

@@ -29,6 +29,7 @@ import structlog
 from cluster import ClusterError, Member
 from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import ESSENTIAL, connection_work, upstream_work
 from hexhub.mirror.cache import peer_channel
@@ -38,16 +39,11 @@ from hexhub.mirror.client.progress import Progress
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.telemetry import tracing
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
-from hexhub.storage.peers.stream_pool import StreamPool
 
 if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "mirror"
-ACTIVE_S = peer_channel.ACTIVE_S
-"""A member that replied within this time is only busy, and repeated requests would add load."""
-OLD_MEMBER_S = 60.0
-"""How long a member is assumed not to support channels, which an upgrade changes."""
 READ_AHEAD_WAIT_S = 60.0
 ANY_AGE = datetime.fromtimestamp(0, UTC)
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
@@ -66,7 +62,7 @@ class FetchRequest(msgspec.Struct, frozen=True):
     stores_body: bool = False
     """The caller stores a body that it receives, so the reply need not wait for the write."""
     progress_of: str = ""
-    """Queries a running download instead. `path` is empty, so members before 0.8.0 fetch nothing."""
+    """Queries a running download instead. `path` is empty."""
     is_link_busy: bool = False
     """Reports instead that the caller is receiving a slow archive. `path` is empty."""
     is_awaited: bool = True
@@ -87,7 +83,7 @@ class ValidatedFile(msgspec.Struct, frozen=True):
     removals: tuple[UpstreamRemoval, ...] = ()
     """The removals that a registry entry revealed, if they are not replicated yet."""
     headers: ReceivedHeaders | None = None
-    """None if the member has no record of them, as before 0.7.0."""
+    """None if the member has no record of them."""
 
 
 class FetchReply(msgspec.Struct, frozen=True):
@@ -114,7 +110,7 @@ _ask = msgspec.msgpack.Decoder(FetchRequest)
 _answer = msgspec.msgpack.Decoder(FetchReply)
 _encode = msgspec.msgpack.Encoder().encode
 _FAILED = _encode(FetchReply())
-_SEND_ERRORS = (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError)
+_SEND_ERRORS = (OSError, TimeoutError, ClusterError, *DECODE_ERRORS)
 
 
 class FetchCoordinator:
@@ -136,10 +132,7 @@ class FetchCoordinator:
         self._members = members
         self._clock = clock
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
-        self._pool = StreamPool(streams, self._service)
         self._channels: dict[str, Channel] = {}
-        self._old_until: dict[str, float] = {}
-        self._replied_at: dict[str, float] = {}
         self._queues = defaultdict[str, Progress](Progress)
         """Each advances when its member sends a file that had to wait."""
         self._closed = False
@@ -257,14 +250,6 @@ class FetchCoordinator:
                         each.advance(idle_s)
 
     async def _send(self, member: str, request: bytes) -> bytes:
-        if self._clock.monotonic() >= self._old_until.get(member, -math.inf):
-            try:
-                return await self._send_on_channel(member, request)
-            except peer_channel.Unsupported:
-                self._old_until[member] = self._clock.monotonic() + OLD_MEMBER_S
-        return await self._send_on_stream(member, request)
-
-    async def _send_on_channel(self, member: str, request: bytes) -> bytes:
         channel = self._channel(member)
         if channel.is_established:  # it may have outlived the member's process or host
             with suppress(ConnectionError):
@@ -286,21 +271,6 @@ class FetchCoordinator:
 
     def _is_reachable(self, member: str) -> bool:
         return any(each.name == member and each.reachable for each in self._members())
-
-    async def _send_on_stream(self, member: str, request: bytes) -> bytes:
-        """Members before 0.5.0 serve one request at a time on each stream."""
-
-        async def exchange(reader: FrameReader, writer: FrameWriter) -> bytes:
-            await writer.write(request)
-            if (frame := await reader.read()) is None:
-                raise ConnectionResetError  # 0.3.0 closes each stream after one reply
-            return frame
-
-        is_active = self._clock.monotonic() - self._replied_at.get(member, -math.inf) < ACTIVE_S
-        reused_wait_s = None if is_active else self._clock.timings.reused_stream_s
-        reply = await self._pool.run_exchange(member, exchange, reused_wait_s)
-        self._replied_at[member] = self._clock.monotonic()
-        return reply
 
     def peer_for(self, path: str, skip: Collection[str] = ()) -> str | None:
         """The other member that fetches a path, the same one for all files of a package."""
@@ -353,13 +323,10 @@ class FetchCoordinator:
         return None if member == self._me else member
 
     def is_refresher(self) -> bool:
-        """Whether this member refreshes changed packages. Older programs have no such task."""
+        """Whether this member refreshes changed packages."""
         if self._is_unreached():  # the others would list files that they cannot fetch
             return False
-        members = self._members()
-        schema = next((each.schema for each in members if each.name == self._me), 0)
-        capable = [each for each in self._usable(members) if each.schema >= schema]
-        return _highest_ranked(capable, "versions") == self._me
+        return _highest_ranked(self._usable(self._members()), "versions") == self._me
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         SERVING_PEER.set(True)
@@ -369,11 +336,8 @@ class FetchCoordinator:
             """A stream can outlive this mirror or the peer's membership."""
             return not self._closed and any(each.name == peer.name for each in self._members())
 
-        while (frame := await reader.read()) is not None and is_allowed():
-            if frame == peer_channel.PING:
-                await peer_channel.serve(reader, writer, respond, is_allowed)
-                return
-            await writer.write(await respond(frame))
+        if await reader.read() == peer_channel.PING and is_allowed():
+            await peer_channel.serve(reader, writer, respond, is_allowed)
 
     async def _respond(self, peer: str, request: bytes) -> bytes:
         try:
@@ -382,7 +346,7 @@ class FetchCoordinator:
                 if tracing.request_id():
                     structlog.get_logger().info("fetching file for peer", peer=peer, path=ask.path)
                 reply = _encode(await self._answer(ask))
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except DECODE_ERRORS:
             return _FAILED
         except asyncio.CancelledError:
             if (task := asyncio.current_task()) is not None and task.cancelling():
@@ -408,7 +372,6 @@ class FetchCoordinator:
         try:
             found = await self._handlers.get(ask)
         except NotFound:
-            # Members before 0.7.0 accept `missing` without a second source.
             return FetchReply(missing=not (self._health and self._health.is_failing(self._work)))
         except (HubError, ClusterError, TimeoutError):
             return FetchReply()
@@ -421,7 +384,6 @@ class FetchCoordinator:
             report.cancel()
         for channel in list(self._channels.values()):
             await channel.close()
-        await self._pool.close()
 
 
 def _highest_ranked(members: Sequence[Member], subject: str) -> str | None:

@@ -1,8 +1,7 @@
 """Sends concurrent requests to a member on one stream, and several of them in one frame.
 
 A frame is a msgpack array of `[number, message]`, and replies arrive in any order. An empty array
-is a ping, which the server echoes. A channel begins with one: members before 0.5.0 cannot decode it
-and close the stream, so the caller knows to send them one request per stream.
+is a ping, which the server echoes. A channel begins with one.
 """
 
 from __future__ import annotations
@@ -35,10 +34,6 @@ ACTIVE_S = 2.0
 
 _batch = msgspec.msgpack.Decoder(Batch)
 _FAILURES = (OSError, TimeoutError, ClusterError, msgspec.DecodeError)
-
-
-class Unsupported(Exception):
-    """The member closed the stream instead of echoing the first ping."""
 
 
 class _Outbox:
@@ -97,7 +92,7 @@ class Channel:
         self._task = asyncio.create_task(self._run(streams, member, service))
 
     async def request(self, message: bytes) -> bytes:
-        """Return the reply. Raises ConnectionError and Unsupported."""
+        """Return the reply. Raises ConnectionError."""
         loop, number = asyncio.get_running_loop(), next(self._numbers)
         reply: asyncio.Future[bytes] = loop.create_future()
         self._waiting[number] = reply
@@ -128,7 +123,6 @@ class Channel:
             self._task.cancel()
 
     async def _run(self, streams: Streams, member: str, service: str) -> None:
-        failure: type[Exception] = ConnectionResetError
         try:
             async with streams.meet(member, service) as (peer, reader, writer):
                 if peer.name != member:  # another member has taken over the address
@@ -136,7 +130,6 @@ class Channel:
                 async with asyncio.timeout(self._clock.timings.peer_fetch_s):
                     await writer.write(PING)
                     if await reader.read() is None:
-                        failure = Unsupported
                         return
                 self.is_established, self._received_at = True, self._clock.monotonic()
                 await _until_one_ends(self._outbox.run(writer), self._receive(reader))
@@ -146,7 +139,7 @@ class Channel:
             self.is_open = False
             for reply in self._waiting.values():
                 if not reply.done():
-                    reply.set_exception(failure())
+                    reply.set_exception(ConnectionResetError())
 
     async def _receive(self, reader: FrameReader) -> None:
         async with asyncio.timeout(None) as deadline:

@@ -125,4 +125,4 @@ class Rejections:
 
     def _conditions(self) -> tuple[object, ...]:
         checksums = (row.checksum if row else None for row in map(self._index.get, LISTS))
-        return (*checksums, self._trust.admits_tls)
+        return (*checksums, self._trust.accepts_tls)

@@ -7,7 +7,6 @@ from datetime import timedelta
 
 from hexhub.clock import Clock
 from hexhub.domain.operations import complete_mirror
-from hexhub.domain.operations.mirror_settings import COMPLETE_RELEASE
 from hexhub.mirror.background_downloads.queue import DownloadQueue
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
@@ -123,7 +122,7 @@ class CompleteMirror:
         with self._index.store.view() as view:
             stopped = complete_mirror.stop_reason(view)
         is_online = not self._index.is_offline()
-        if mode.awaits_upgrade or not coverage.is_known:
+        if not coverage.is_known:
             is_stopped = is_online and stopped is not None  # a restart does not resolve it
             return Status(
                 state=State.WAITING,
@@ -175,8 +174,6 @@ class CompleteMirror:
         return f"the upstream responds, but its lists are unavailable ({failure[1]})"
 
     def _describe_wait(self) -> str:
-        if self.mode.awaits_upgrade:
-            return f"not every member runs {COMPLETE_RELEASE} or later; finish the upgrade"
         if self._index.get("versions") is None:
             is_blocked = self._poller.is_failing or self._index.is_offline()
             return (

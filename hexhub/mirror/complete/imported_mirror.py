@@ -13,6 +13,7 @@ from itertools import pairwise
 from hexhub.domain.operations import mirror_transfers
 from hexhub.domain.operations.mirror_transfers import TransferState
 from hexhub.formats.repository.transfer_batch import OTHER_FILES, RANGE
+from hexhub.formats.text.plurals import pluralize
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.offline_fill import OfflineFill
@@ -135,8 +136,8 @@ class ImportedMirror:
             )
             text += f"; complete as of {lists_at:%Y-%m-%d %H:%M} UTC"
             if count := unconfirmed + gaps + excluded:
-                text += f", except {count:,} file{'s' * (count > 1)}"
-                text += f" ({gaps:,} gap{'s' * (gaps != 1)})"
+                text += f", except {pluralize(count, 'file')}"
+                text += f" ({pluralize(gaps, 'gap')})"
         return TransferStatus(
             created_at=state.newest.created_at,
             summary=text,

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum, auto
 
 from hexhub.formats.text import byte_counts
+from hexhub.formats.text.plurals import pluralize
 from hexhub.formats.text.remaining_work import describe_remaining
 
 RATE_PERIOD = timedelta(minutes=5)
@@ -70,7 +71,7 @@ class Status:
             extent = "complete" if self.uncopied_files == 0 else "downloaded"
             text = f"{extent} as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
             if count := self.failed + self.excluded:
-                text += f", except {count:,} file{'s' * (count > 1)}"
+                text += f", except {pluralize(count, 'file')}"
         else:
             text = f"filling, {self.stored:,} of {self.files:,} files"
             left = describe_remaining(self.remaining_bytes, self.remaining_seconds)

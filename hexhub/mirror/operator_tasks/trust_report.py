@@ -44,7 +44,7 @@ async def build(mirror: Mirror) -> TrustReport:
         mirror.upstream.name,
         mirror.upstream.settings.urls["repo"],
         mirror.trust.fingerprint,
-        "tls" if mirror.trust.admits_tls else "signature",
+        "tls" if mirror.trust.accepts_tls else "signature",
         len(failures),
         [
             *_check_failures(mirror, failures),
@@ -88,11 +88,9 @@ async def _check_offline_cache(mirror: Mirror) -> list[TrustFinding]:
 
 def _check_mode(mirror: Mirror) -> Iterator[TrustFinding]:
     trust, name = mirror.trust, mirror.upstream.name
-    if trust.admits_tls:
+    if trust.accepts_tls:
         message = f"{TLS_SETTING} admits files of {name} without a valid signature"
         yield TrustFinding("note", message, f"keep the CA certificates current; see {MANUAL}")
-    elif trust.accepts_tls:
-        yield TrustFinding("note", f"{TLS_SETTING} does not apply to {name} yet", trust.next_step)
     elif trust.wants_tls and mirror.is_public:
         message = f"{TLS_SETTING} does not apply to {name}, which has the URL and key of a hub"
         yield TrustFinding("note", message, "set it on the hub that fetches from hex.pm")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.repository import registry_chunks
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.formats.text.plurals import pluralize
@@ -127,7 +128,7 @@ def _names(mirror: Mirror, fetched: Fetched) -> tuple[dict[str, bytes], FileAdmi
 async def _document(fetched: Fetched) -> str:
     try:
         msgspec.json.decode(fetched.read(), type=dict[str, object])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except DECODE_ERRORS:
         raise BadUpstreamResponse("not a JSON object") from None
     return "valid JSON (API responses are not signed)"
 

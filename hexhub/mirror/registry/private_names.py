@@ -17,7 +17,6 @@ import structlog
 
 from hexhub.derived import table_scans, time_slices
 from hexhub.derived.applied_memo import AppliedMemo
-from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
@@ -344,12 +343,9 @@ class PrivateNames:
         return await self.hosted_copies.are_copies(package.name, checksums)
 
     async def backfill(self) -> None:
-        """Record the names of the packages that a release before 0.4.0 deleted.
-
-        This runs once per start, and repeatedly while an older member can still delete packages.
-        """
+        """Record the names of the packages that a release before 0.4.0 deleted, once per start."""
         with self._store.view() as view:
-            history, final = view.history, cluster_version.all_members_run(view, "0.4.0")
+            history = view.history
         if self._backfilled == history:
             return
         found = {
@@ -363,7 +359,7 @@ class PrivateNames:
         for start in range(0, len(names), BATCH_MAX):
             batch = names[start : start + BATCH_MAX]
             await self._store.transact(upstream_names.backfill_former, batch, self._now())
-        self._backfilled = history if final else None
+        self._backfilled = history
 
     def _audited_packages(self) -> Iterator[tuple[str, str]]:
         """Yield the name and repository of each package in the audit log, from one record each."""

@@ -15,6 +15,7 @@ from cachetools import LRUCache
 
 from hexhub.domain.rules.known_package import EntryEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.packages.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire
@@ -226,7 +227,7 @@ class VerifiedFiles(SignedFiles):
         body = await self.on_thread(fetched.read)
         try:
             msgspec.json.decode(body, type=dict[str, object])
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except DECODE_ERRORS:
             raise BadUpstreamResponse(f"{path}: not a JSON object") from None
 
 

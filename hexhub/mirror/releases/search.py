@@ -17,6 +17,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import Upstream
@@ -113,7 +114,7 @@ class UpstreamSearch:
         body = await self._files.on_thread(fetched.read)
         try:
             return msgspec.json.decode(body, type=list[dict[str, object]])
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except DECODE_ERRORS:
             raise BadUpstreamResponse(
                 "the upstream search result is not a list of packages"
             ) from None

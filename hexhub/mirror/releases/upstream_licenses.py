@@ -14,6 +14,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.licenses.license_terms import LENGTH_MAX
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import registry as wire
@@ -130,7 +131,7 @@ class UpstreamLicenses:
 def _in_document(body: bytes) -> Licenses:
     try:
         meta = msgspec.json.decode(body, type=_Document).meta
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except DECODE_ERRORS:
         return None
     return _texts(meta.licenses) if meta is not None else None
 

@@ -6,8 +6,6 @@ compares that record with its own settings, so a changed key or setting deletes 
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
@@ -18,8 +16,6 @@ from hexhub.mirror.signatures import verification
 from hexhub.schema import CachedFile, FileAdmission
 
 TLS_SETTING = "HEXHUB_UPSTREAM_VERIFY=tls"
-TLS_RELEASE = "0.7.0"
-"""Earlier releases would serve a file without looking at how it was admitted."""
 MANUAL = "docs/upstream-signing.md"
 CHECK_KEY = "check the upstream's public key, and any proxy that changes its files"
 
@@ -34,11 +30,9 @@ class Trust:
         url: str = "",
         supports_tls: bool = False,
         wants_tls: bool = False,
-        members_support_tls: Callable[[], bool] = lambda: True,
     ) -> None:
         self._key = key
         self._url = url
-        self._members_support_tls = members_support_tls
         self.fingerprint = signing_key.fingerprint(key)
         self.has_hexpm_key = key == verification.hexpm_key()
         self.supports_tls = supports_tls
@@ -53,11 +47,6 @@ class Trust:
         """Whether the setting applies to this upstream."""
         return self.wants_tls and self.supports_tls
 
-    @property
-    def admits_tls(self) -> bool:
-        """Whether the setting applies, and every member supports it."""
-        return self.accepts_tls and self._members_support_tls()
-
     def admit(
         self, body: bytes, *, over_tls: bool, size_max: int = verification.PAYLOAD_SIZE_MAX
     ) -> tuple[bytes, FileAdmission]:
@@ -68,7 +57,7 @@ class Trust:
         try:
             payload = envelope.unseal(body, self._key, size_max=size_max)
         except envelope.BadSignature:
-            if not (over_tls and self.admits_tls):
+            if not (over_tls and self.accepts_tls):
                 raise self.failure() from None
             return unverified_payload(body), self.by_tls
         except Malformed as error:
@@ -120,8 +109,6 @@ class Trust:
                 f"if hex.pm has ended its RSA signature, set {TLS_SETTING} as {MANUAL} "
                 f"describes; otherwise, {CHECK_KEY}"
             )
-        if not self.admits_tls:
-            return f"upgrade every member to {TLS_RELEASE} or later, which {TLS_SETTING} requires"
         return (
             f"resume the upstream if it is paused; otherwise, {CHECK_KEY}. {TLS_SETTING} applies "
             "only to an HTTPS upstream that is not a hub and does not redirect to another host"

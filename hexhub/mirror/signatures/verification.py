@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import zlib
 from collections.abc import Set
 from datetime import datetime, timedelta
 from functools import cache
@@ -14,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key
 
 from hexhub.errors import BadUpstreamResponse, CannotStart, Malformed
 from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.repository import partial_marks, registry as wire
 from hexhub.mirror.signatures.signed_lists import ListedPackage
 from hexhub.schema import PUBLIC
@@ -29,7 +29,6 @@ GONE_MAX = 3
 """How many list entries may disappear or shrink with nothing added, to allow for reverts."""
 
 TAR_BLOCK = 512
-PIECE = 1 << 20
 
 HEXPM_KEY = (
     "MIIBIjANBgkqhkiG9w0BAQEFAAOCAQ8AMIIBCgKCAQEApqREcFDt5vV21JVe2QNBEdvzk6w36aNFhVGWN5toNJRj"
@@ -93,20 +92,14 @@ def verify_archive(body: bytes) -> None:
     The content is not checked: upstream archives are served unchanged, and extraction has its own
     safeguards.
     """
-    inflate = zlib.decompressobj(wbits=31)
-    size, head, rest = 0, b"", body
+    head, too_big = b"", f"more than {PAYLOAD_SIZE_MAX} bytes"
     try:
-        while not inflate.eof:
-            piece = inflate.decompress(rest, PIECE)
-            rest = inflate.unconsumed_tail
-            if not piece and not rest and not inflate.eof:
-                raise BadUpstreamResponse("docs archive: truncated")
-            head = (head + piece)[:TAR_BLOCK] if len(head) < TAR_BLOCK else head
-            size += len(piece)
-            if size > PAYLOAD_SIZE_MAX:
-                raise BadUpstreamResponse(f"docs archive: more than {PAYLOAD_SIZE_MAX} bytes")
-    except zlib.error:
-        raise BadUpstreamResponse("docs archive: not gzip") from None
+        for piece in inflate(
+            [body], size_max=PAYLOAD_SIZE_MAX, too_big=too_big, allow_trailing=True
+        ):
+            head += piece[: TAR_BLOCK - len(head)]
+    except Malformed as error:
+        raise BadUpstreamResponse(f"docs archive: {error}") from None
     if head[257:262] != b"ustar" and head != bytes(TAR_BLOCK):
         raise BadUpstreamResponse("docs archive: not a tar")
 

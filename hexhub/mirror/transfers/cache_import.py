@@ -274,7 +274,7 @@ class CacheImport:
                 raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
             # A removal does not record how the entry with its checksum was admitted.
             trust = self._files.trust
-            is_tls = fetched.info.over_tls and trust.admits_tls
+            is_tls = fetched.info.over_tls and trust.accepts_tls
             return Verified(trust.by_tls if is_tls else trust.by_signature)
 
         # The hub would have retained this tarball if the exports had arrived in order.

@@ -16,7 +16,7 @@ def check_organization_keys(rows: list[dict[str, Any]]) -> Iterator[Finding]:
             f"{key['name']} of {key['organization']} can no longer administer the organization, "
             "but was used for that directly or possibly through an access token"
         )
-        fix = f"to restore access: {key['allow_again']}"
+        fix = f"to restore access: {key['restore_command']}"
         yield Finding("keys", "note", message, fix, "narrowed_keys")
 
 

@@ -51,8 +51,6 @@ class Check:
     """Whether the members share their results. Otherwise, any member can check the whole hub."""
     needs_time: bool = False
     failure_level: str = "bad"
-    since: str = ""
-    """The release that added the route, if an older node can have the problem too."""
     if_missing: tuple[Finding, ...] | None = None
     """The findings if a 404 is a result."""
     if_error: Callable[[str], Finding] | None = None
@@ -66,8 +64,6 @@ class Check:
         """Return the findings for an error response, or None if the check has failed."""
         if not is_missing:
             return [self.if_error(reason)] if self.if_error else None
-        if self.since:
-            return [unchecked(self.about, f"the node runs a release before {self.since}")]
         return None if self.if_missing is None else list(self.if_missing)
 
     def report_failure(self, reason: str, fix: str = RETRY) -> Finding:
@@ -93,7 +89,7 @@ SOURCES = (
     Source(
         "/packages/review",
         Cost.TABLES,
-        Check("packages", access.check_public_packages, since="0.5.0"),
+        Check("packages", access.check_public_packages),
     ),
     Source(
         "/public-packages",
@@ -127,8 +123,8 @@ SOURCES = (
     Source(
         "/tables",
         Cost.MEMORY,
-        Check("tables", tables.check_comparison, since="0.4.0"),
-        Check("tables", tables.check_own_tables, is_per_member=True, since="0.4.0"),
+        Check("tables", tables.check_comparison),
+        Check("tables", tables.check_own_tables, is_per_member=True),
     ),
     Source(
         "/backups",
@@ -152,20 +148,18 @@ SOURCES = (
         Cost.VENDOR,
         Check("upstreams", mirror.check_upstreams, is_per_member=True, if_missing=()),
     ),
-    Source("/rules/review", Cost.TABLES, Check("rules", packages.check_rules, since="0.7.0")),
-    Source(
-        "/names/withheld", Cost.TABLES, Check("names", packages.check_withheld_names, since="0.5.0")
-    ),
+    Source("/rules/review", Cost.TABLES, Check("rules", packages.check_rules)),
+    Source("/names/withheld", Cost.TABLES, Check("names", packages.check_withheld_names)),
     Source("/names/clashes", Cost.TABLES, Check("name clashes", packages.check_removed_names)),
     Source(
         "/mirror/trust",
         Cost.TABLES,
-        Check("signatures", mirror.check_trust, is_per_member=True, since="0.7.0"),
+        Check("signatures", mirror.check_trust, is_per_member=True),
     ),
     Source(
         "/mirror/rejected",
         Cost.MEMORY,
-        Check("mirror", mirror.check_rejected_files, is_per_member=True, since="0.5.0"),
+        Check("mirror", mirror.check_rejected_files, is_per_member=True),
     ),
     Source(
         "/mirror/complete",
@@ -199,7 +193,6 @@ SOURCES = (
             storage.check_sharing,
             is_per_member=True,
             failure_level="note",
-            since="0.4.0",
         ),
     ),
     Source(

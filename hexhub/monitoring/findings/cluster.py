@@ -43,8 +43,8 @@ UNBLOCK = (
     "allow the upstream in your proxy or web filter, or check HEXHUB_UPSTREAM_AUTH_KEY. "
     "If the block is intended, set HEXHUB_OFFLINE=true"
 )
-OTHER_DATA = re.compile(r"not part of the cluster of|belong to different clusters")
-"""Matches a rejected handshake. The first form, from before 0.10.0, blames the node that dialed."""
+OTHER_DATA = re.compile(r"belong to different clusters")
+"""Matches a rejected handshake."""
 REPLACE = "if it has lost its data, see docs/operations/cluster-recovery.md#replace-a-dead-node"
 
 
@@ -140,7 +140,7 @@ def _replica(state: dict[str, Any]) -> Finding:
     stale_s = state["stale_seconds"]
     if stale_s == 0:
         return Finding(
-            "replica", "ok", f"in sync, {pluralize(state['blobs_behind'], 'object')} to fetch"
+            "replica", "ok", f"in sync, {pluralize(state['pending_objects'], 'object')} to fetch"
         )
     problem = "not in sync yet" if stale_s is None else f"out of sync for {stale_s:.0f} s"
     return Finding("replica", "bad", problem, "check the network between this node and the voters")

@@ -12,6 +12,7 @@ from typing import Literal, TypeAlias, get_args
 
 import msgspec
 
+from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding, by_severity
 
 Impact: TypeAlias = Literal["problem", "degraded", "unchecked", "maintenance", "note"]
@@ -137,7 +138,7 @@ def _identify(finding: Finding) -> tuple[str, str]:
 def summarize(conditions: Sequence[Condition]) -> str:
     """Describe the hub's state in a few words."""
     if count := sum(each.impact == "problem" for each in conditions):
-        return f"{count} problem{'s' * (count > 1)}"
+        return pluralize(count, "problem")
     labels = {
         "degraded": "Degraded",
         "unchecked": "Not fully checked",

@@ -8,20 +8,17 @@ from typing import Any
 from hexhub.monitoring.findings.finding import Finding
 
 MANUAL = "see docs/reference/ownership.md#copied-and-rolled-back-nodes"
-REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
 
 
 def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
     """Return why a node is unjoined, superseded or unmigrated, and the next step."""
     if state.get("state") in ("unjoined", "superseded", "unmigrated") and state.get("state_reason"):
         return state["state_reason"], state["next_step"]
-    if state.get("former_member"):  # a release before 0.5.0 reports only this
-        return "this node is no longer a cluster member", REJOIN
     return None
 
 
 def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:
-    """Yield the findings in a node's cluster state. Older releases omit these keys."""
+    """Yield the findings in a node's cluster state. A starting node omits some keys."""
     if reason := state.get("suspended"):
         yield Finding("identity", "bad", f"this node does not serve clients: {reason}", MANUAL)
     if state.get("started_stale"):

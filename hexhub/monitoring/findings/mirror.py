@@ -158,7 +158,7 @@ def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:
         "hexhub mirror complete exceptions",
     )
     if state["missing"] or state.get("gaps"):
-        command = state.get("command") or "hexhub mirror export FILE"  # before 0.11.0
+        command = state["command"]
         fix = f"on the connected hub, run `{command}`, and import that file"
         if state["missing"]:
             fix = f"let a running import finish, or import the skipped transfers. Or, {fix}"

@@ -13,6 +13,7 @@ from itertools import islice
 import msgspec
 
 from hexhub.clock import Clock
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.text.plurals import pluralize
 from hexhub.health import service_state
 from hexhub.health.member_health import MemberHealth
@@ -218,7 +219,7 @@ class Findings:
                 continue
             try:
                 shared = msgspec.msgpack.decode(report.findings, type=SharedFindings)
-            except (msgspec.DecodeError, UnicodeDecodeError):
+            except DECODE_ERRORS:
                 continue
             offset = self._clock.now() - timedelta(seconds=age_s) - shared.sent_at
             findings = [

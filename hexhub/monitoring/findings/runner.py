@@ -260,7 +260,7 @@ class CheckRunner:
 def _report_error(check: Check, error: Exception) -> list[Finding]:
     reason = describe(error).encode(errors="replace").decode()  # a path need not be UTF-8
     if isinstance(error, HubError | ClusterError):
-        is_missing = isinstance(error, NotFound) and not check.since  # this node has every route
+        is_missing = isinstance(error, NotFound)
         if (found := check.evaluate_error(reason, is_missing=is_missing)) is not None:
             return found
     return [check.report_failure("timed out" if isinstance(error, TimeoutError) else reason)]

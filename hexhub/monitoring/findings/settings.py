@@ -1,4 +1,4 @@
-"""Checks how the members' settings differ. Older releases omit these keys of the cluster state."""
+"""Checks how the members' settings differ."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ FIXES = {
     "conflict": "set the same value on every member, or list the setting in HEXHUB_LOCAL_SETTINGS "
     "on a member that must differ",
     "inherited": "set it there too, because the value lapses when those voters leave",
-    "pending": "set the intended value there before you upgrade the last member",
     "unknown": "start and upgrade those members",
 }
 LOOPBACK_PREFIXES = ("127.", "localhost:", "[::1]:")

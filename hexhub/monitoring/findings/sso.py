@@ -60,7 +60,7 @@ def _names(rows: list[dict[str, str]]) -> str:
 def check_deprovisioning(status: dict[str, Any]) -> Iterator[Finding]:
     """Report users who would retain access after leaving."""
     for key, (title, advice) in GAPS.items():
-        if status.get(key):  # a node before 0.5.0 reports fewer
+        if status.get(key):
             fix = f"{advice}; for details run `hexhub sso status`"
             level = "bad" if key in FAILING else "note"
             action = key if key in ACTIONS else ""

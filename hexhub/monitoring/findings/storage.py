@@ -48,7 +48,7 @@ def check_collection(status: dict[str, Any]) -> Iterator[Finding]:
     elif status.get("diverged"):
         yield Finding(about, "bad", f"disabled: {status['problem']}", TAKEOVER)
     elif status["problem"]:
-        command = status.get("command", "hexhub storage claim")  # for a node before 0.8.0
+        command = status["command"]
         fix = command if status.get("state") == "unusable" else CLAIM.format(command)
         yield Finding(about, "note", f"disabled: {status['problem']}", fix)
     elif status["halted"]:

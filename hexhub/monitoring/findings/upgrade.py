@@ -52,12 +52,12 @@ def check_schema(state: dict[str, Any]) -> Finding:
     """Report the stored schema, its migration, and which releases can still open the data."""
     if not state.get("schema"):
         return unchecked("schema", "the node did not report a schema")
-    if inactivity(state) or state.get("suspended"):
+    if (inactivity(state) and state["state"] != "unmigrated") or state.get("suspended"):
         return unchecked("schema", "this node lacks the hub's current data")
     stored = f"the data is at schema {state['schema']}"
     migration = state.get("migration")
     if migration is None:
-        message = f"{stored}; the node is starting or older than 0.5.0, so the migration is unknown"
+        message = f"{stored}; the node is starting, so the migration is unknown"
         return Finding("schema", "note", message)
     oldest = migration["oldest_release"]
     if not migration["pending"]:

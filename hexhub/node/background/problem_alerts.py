@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import partial
 
 from cluster import using_disk_reserve
-from hexhub.domain.core import cluster_version
 from hexhub.domain.operations import problem_alerts
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
@@ -24,8 +23,6 @@ def task(hub: Hub) -> Task:
 async def _report(hub: Hub) -> None:
     history, store = hub.findings.history, hub.store
     with store.view() as view:
-        if not cluster_version.all_members_run(view, "0.9.0"):  # older ones lack the template
-            return
         alerts = problem_alerts.current(view, hub.now())
     for each in hub.findings.lasting_problems(ALERT_AFTER_S):
         first = each.findings[0]

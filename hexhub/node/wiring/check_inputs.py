@@ -66,7 +66,7 @@ class CheckInputs:
         return reloads, self._audited_index if source.cost is Cost.TABLES else None
 
     async def read(self, route: str, *, verify: bool) -> Any:
-        # The CLI runs the same checks on the responses of older nodes, so they read JSON values.
+        # The CLI runs the same checks on the responses of a node, so they read JSON values.
         return msgspec.json.decode(msgspec.json.encode(await self._read(route, verify)))
 
     async def _read(self, route: str, verify: bool) -> object:

@@ -18,7 +18,6 @@ from hexhub.config import DEFAULT, Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import TopicCounters
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import upstream_work
 from hexhub.mirror.assembly import build_mirror
@@ -31,7 +30,6 @@ from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
-    TLS_RELEASE,
     Trust,
 )
 from hexhub.mirror.sources.sources import Sources
@@ -107,11 +105,7 @@ def open_mirrors(
     """Return the shared settings, the public mirror unless it is disabled, and the others."""
     store, settings = services.node.store, upstream_settings(config)
     override, public = SettingsOverride(store, settings, config.mirror_quota), None
-    trust = UpstreamTrust(
-        lambda: override.effective,
-        key_loader(config),
-        lambda: store.schema_number >= SCHEMA_OF_RELEASE[TLS_RELEASE],
-    )
+    trust = UpstreamTrust(lambda: override.effective, key_loader(config))
     if config.upstream_enabled:
         _warn_about_settings(config)
         public = services.open_mirror(settings, trust.of_public())

@@ -18,6 +18,7 @@ from cluster import Change
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import OperationLock, Removed
 from hexhub.services.jobs import operations
@@ -100,7 +101,7 @@ class Eraser:
         return _Position(cluster, view.applied, frozenset(pending))
 
     def _load(self) -> _Position:
-        with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
+        with suppress(OSError, *DECODE_ERRORS):
             if self._path is not None:
                 return msgspec.msgpack.decode(self._path.read_bytes(), type=_Position)
         return _Position()

@@ -10,9 +10,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
-from cluster import ClusterError, Member, Node
+from cluster import ClusterError, Node
 from cluster.maintenance import damaged_tables
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.runtime.task_runner import Task
 
 INTERVAL_S = 3600.0
@@ -41,7 +40,7 @@ def tasks(node: Node, reopen: asyncio.Event) -> Iterator[Task]:
 async def check(node: Node) -> None:
     """Verify and compare the tables of all members. Raises ClusterError if this node's failed."""
     for _ in range(ATTEMPTS):
-        comparison = await node.integrity.compare(_supports_comparison)
+        comparison = await node.integrity.compare()
         if not comparison.was_interrupted:
             break
     if reason := comparison.skipped.get(node.settings.name):
@@ -54,10 +53,6 @@ async def _check_if_due(node: Node) -> None:
     unchecked = node.settings.name in node.integrity.not_compared
     if unchecked or age > (INTERVAL_S - POLL_S if node.leading else INTERVAL_S + 2 * POLL_S):
         await check(node)
-
-
-def _supports_comparison(member: Member) -> bool:
-    return member.schema >= SCHEMA_OF_RELEASE["0.4.0"]
 
 
 def comparison_state(node: Node) -> str:

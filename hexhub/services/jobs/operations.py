@@ -18,7 +18,7 @@ import structlog
 
 from cluster import ClusterError, Conflict, TooLarge, Transaction
 from hexhub.clock import Clock
-from hexhub.domain.core import change_notices, cluster_version
+from hexhub.domain.core import change_notices
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.operations.locks import Locked
@@ -218,10 +218,7 @@ class Operations:
         """Return the task that resumes interrupted operations."""
 
         async def step() -> None:
-            with self.store.view() as view:
-                # A leader of an earlier release resumes nothing.
-                is_responsible = node.leading or not cluster_version.all_members_run(view, "0.4.0")
-            if is_responsible and membership.is_member(node):
+            if node.leading and membership.is_member(node):
                 await self.resume()
 
         return Task("operations", step, RESUME_EVERY_S)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import ClusterError
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.task_runner import Task
 from hexhub.services.limits.rate_limits import WINDOW_S, Limits, MemberCounts
 
@@ -104,5 +105,5 @@ class LimitExchange:
                 if frame is None:
                     return
                 self._limits.update_peer_counts(peer.name, _counts.decode(frame))
-        except (TimeoutError, msgspec.DecodeError, UnicodeDecodeError):
+        except (TimeoutError, *DECODE_ERRORS):
             return

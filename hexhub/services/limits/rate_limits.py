@@ -18,7 +18,7 @@ from cluster import Change
 from hexhub.domain.operations import networks
 from hexhub.formats.configuration.rate_limits import READ, RateLimits
 from hexhub.formats.network import ip_addresses
-from hexhub.formats.network.ip_addresses import Address, Network
+from hexhub.formats.network.ip_addresses import Network
 from hexhub.schema import KnownNetwork
 
 if TYPE_CHECKING:
@@ -74,10 +74,7 @@ class Limits:
     def blocked(self, ip: str) -> bool:
         """Whether the operator has blocked this address."""
         blocked = self.networks(networks.BLOCKED)
-        if not blocked:
-            return False
-        address = ip_addresses.parse(ip)
-        return address is not None and ip_addresses.in_networks(address, blocked)
+        return bool(blocked) and ip_addresses.is_blocked(ip_addresses.parse(ip), blocked)
 
     @property
     def counts(self) -> bool:
@@ -111,7 +108,9 @@ class Limits:
         this only reports the status.
         """
         address = ip_addresses.parse(ip)
-        if not self._limits or self._exempt(address):
+        if not self._limits or ip_addresses.is_exempt(
+            address, self.networks(networks.UNLIMITED), self.proxies
+        ):
             return None
         if organization is not None:
             kind, who, limit = "organization", organization, self._limits.organization
@@ -153,10 +152,3 @@ class Limits:
     def update_peer_counts(self, member: str, counts: MemberCounts) -> None:
         """Replace the counts of another member with newer ones."""
         self._of_peers[member] = counts
-
-    def _exempt(self, address: Address | None) -> bool:
-        if address is None:
-            return False
-        if address.is_loopback and not self.proxies:
-            return True
-        return ip_addresses.in_networks(address, self.networks(networks.UNLIMITED))

@@ -86,8 +86,6 @@ class StorageMigration:
                 f"a migration to {running.target} storage is in progress: complete "
                 "`hexhub storage migration finish` or `hexhub storage migration cancel` first"
             )
-        with self._node.store.view() as view:
-            storage_migration.require_supported(view)
         migration = Migration(cluster=self.sharing.cluster, target=target, started_at=now)
         await self.sharing.check()
         reports = self.sharing.reports()

@@ -28,7 +28,7 @@ from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
 from hexhub.schema import Setting
 from hexhub.storage import Spooled, Storage
-from hexhub.storage.bucket_comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
+from hexhub.storage.bucket_comparison import Comparison, Peer, Progress, StorageReport
 from hexhub.storage.copying.pair import StoragePair
 from hexhub.storage.member_backends import MemberBucket
 from hexhub.storage.ownership.storage_ownership import DeletionRefused
@@ -156,12 +156,8 @@ class StorageSharing:
         members = self._node.voters() if self._node.replica else self._node.members()
         return [each for each in members if each.name != self._me]
 
-    def _peer(self, member: Member) -> Peer | None:
-        """The results for a member, unless it was rolled back to an older release since."""
-        return None if _is_older(member) else self._comparison.peers.get(member.name)
-
     def _responding(self, member: Member) -> Peer | None:
-        peer = self._peer(member)
+        peer = self._comparison.peers.get(member.name)
         return peer if peer and peer.responding and member.reachable else None
 
     def _shares(self, peer: Peer, migration: Migration | None) -> bool | None:
@@ -178,7 +174,7 @@ class StorageSharing:
         for member in groups.voters:
             if member.name == self._me:
                 location, group = own, groups.same
-            elif (peer := self._peer(member)) and (
+            elif (peer := self._comparison.peers.get(member.name)) and (
                 same := self._shares(peer, migration)
             ) is not None:
                 location = _location(peer.report.kind, peer.report.bucket, migration)
@@ -197,8 +193,8 @@ class StorageSharing:
             return []
         awaited = []
         for member in groups.voters:
-            if member.name != self._me and member.name in groups.recorded and _can_respond(member):
-                peer = self._peer(member)
+            if member.name != self._me and member.name in groups.recorded and member.reachable:
+                peer = self._comparison.peers.get(member.name)
                 location = peer and _location(peer.report.kind, peer.report.bucket, migration)
                 if location in (None, groups.recorded[member.name]):
                     awaited.append(member.name)
@@ -240,8 +236,7 @@ class StorageSharing:
     def _member_status(self, member: Member, migration: Migration | None) -> MemberStatus:
         peer = self._responding(member)
         if peer is None:
-            cause = "runs a release before 0.4.0" if _is_older(member) else "does not respond"
-            return MemberStatus(member.name, "unverified", None, f"{member.name} {cause}")
+            return MemberStatus(member.name, "unverified", None, f"{member.name} does not respond")
         report, same = peer.report, self._shares(peer, migration)
         if same is False:
             differs = report.kind != self.pair.kind and migration is None
@@ -276,7 +271,7 @@ class StorageSharing:
             await self.prepare()
         elif self.migration is not None:
             await self.pair.open_second()
-        names = [each.name for each in members if _can_respond(each)]
+        names = [each.name for each in members if each.reachable]
         self._contacted |= dict.fromkeys(names, self._clock.monotonic())
         await self._comparison.exchange_reports(names, prepare=prepare)
         with_second = prepare or self.migration is not None
@@ -441,12 +436,3 @@ class StorageSharing:
 def _location(kind: str, bucket_digest: str, migration: Migration | None) -> str:
     """During a migration, every member uses the bucket."""
     return LOCAL if kind == "local" and migration is None else bucket_digest
-
-
-def _is_older(member: Member) -> bool:
-    return 0 < member.schema < FIRST_SCHEMA
-
-
-def _can_respond(member: Member) -> bool:
-    """An older member would reject the stream, which both ends report as a fault."""
-    return member.reachable and not _is_older(member)

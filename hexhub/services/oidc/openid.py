@@ -21,6 +21,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 
 from hexhub.errors import Malformed, Unavailable
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge
 
 ALGORITHMS = (
@@ -163,7 +164,7 @@ class Issuer:
             return msgspec.json.decode(body, type=dict[str, Any])
         except IssuerUnavailable as error:
             away = error
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except DECODE_ERRORS:
             away = IssuerUnavailable(f"{address} did not return a JSON object")
         except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
             words = (str(error) or type(error).__name__).splitlines()[0][:200]
@@ -259,7 +260,7 @@ def _verify_signature(token: str, header: Mapping[str, Any], keys: tuple[PublicK
                 warnings.simplefilter("ignore")
                 found = jws.deserialize_compact(token, key, registry=_registry(token))
             return msgspec.json.decode(found.payload, type=Claims)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except DECODE_ERRORS:
             raise BadToken("the token's payload is not a JSON object") from None
         except (JoseError, ValueError, TypeError):
             continue
@@ -345,7 +346,7 @@ def unverified_issuer(token: str) -> str:
         claims = msgspec.json.decode(
             jws.extract_compact(token.encode(), registry=_registry(token)).payload, type=Claims
         )
-    except (msgspec.DecodeError, UnicodeDecodeError, JoseError, ValueError) as error:
+    except (*DECODE_ERRORS, JoseError, ValueError) as error:
         raise BadToken("the token's payload is not a JSON object") from error
     name = claims.get("iss")
     if not isinstance(name, str):

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import address_matches
-from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles, identities, issuer_moves, missing_groups, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
@@ -189,8 +188,6 @@ async def record_address_matches(store: Store, issuer: str, now: datetime) -> No
     """Record the matches that an earlier release, or a conflict that has ended, left open."""
     async for rows in table_scans.rows(store, ScimUser, pause_s=0):
         with store.view() as view:
-            if not cluster_version.all_members_run(view, "0.9.0"):
-                return
             free = [row for row in rows if address_matches.account_of(view, row) is None]
             ids = [row.id for row in rows if scim.needs_migration(view, issuer, row)]
             holders = filter(None, (scim.holder_of(view, row) for row in free))

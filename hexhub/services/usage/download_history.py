@@ -112,9 +112,6 @@ class DownloadRecorder:
         async with self._flushing:
             for collect in self.sources:
                 self.add(*collect())
-            with self._store.view() as view:
-                if not download_history.is_writable(view):
-                    return
             for day, dropped in list(self._dropped.items()):
                 await self._store.transact(download_history.record_gap, day, dropped)
                 self._dropped -= Counter({day: dropped})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import datetime
 
 from aiohttp.web import StreamResponse
 
@@ -13,6 +13,7 @@ from hexhub.domain.accounts import effective_credentials, organizations, permiss
 from hexhub.domain.auth import key_permissions, keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.rate_limits import AUTH
+from hexhub.formats.text.times import parse_utc
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -97,9 +98,8 @@ def _parse_expiry(value: object) -> datetime | None:
     if value in (None, ""):
         return None
     try:
-        moment = datetime.fromisoformat(str(value))
-        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+        return parse_utc(str(value))
+    except ValueError:
         raise Invalid({"revoke_at": "is invalid"}) from None
 
 

@@ -57,10 +57,9 @@ class UploadedPackage:
         return inspected.tarball
 
     async def _inspect(self) -> InspectionResult | None:
-        """Fully parse a small package. Returns None for a large or anonymous upload.
+        """Parse and scan a small package in the worker, so that a burst delays no download.
 
-        A worker is used only if a secret scan is also needed, because the transfer costs as much
-        as parsing. Anonymous callers are rejected after the metadata, so no more is parsed.
+        Returns None for any other upload. Anonymous callers are rejected after the metadata.
         """
         call, data = self._call, self._spooled.data
         if not self._inspection_started and data and not call.actor.anonymous:
@@ -69,24 +68,9 @@ class UploadedPackage:
                 usual = call.hub.access_settings.secret_scan
                 # The name is not known yet. If its organization requires a scan, that runs later.
                 searched = publishing_rules.secret_scan(view, repository(call), "", usual) != "off"
-            self._inspected = (
-                await call.hub.sandbox.inspection.read(data) if searched else _parse_inline(data)
-            )
+            if searched:
+                self._inspected = await call.hub.sandbox.inspection.read(data)
         return self._inspected
-
-
-def _parse_inline(data: bytes) -> InspectionResult | None:
-    """Parse a package on the event loop. Returns None if that would be slow."""
-    try:
-        return InspectionResult(tarball.read_small(data), None, None)
-    except tarball.NotSmall:
-        return None
-    except Malformed as error:
-        problem = str(error)
-    try:
-        return InspectionResult(tarball.read_metadata(data), problem, None)
-    except Malformed as error:
-        return InspectionResult(None, str(error), None)
 
 
 async def parse_in_thread(call: Call, spooled: Spooled, read: Callable[[tarball.Buffer], T]) -> T:

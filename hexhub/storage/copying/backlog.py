@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import ClusterError, Node
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.storage.copying.backfill import Backfill, Backlog
 from hexhub.timings import Timings
 
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer
 
 SERVICE = "backlog"
-FIRST_SCHEMA = 4
-"""The schema of the first release that has this service."""
 
 _backlog = msgspec.msgpack.Decoder(Backlog)
 
@@ -50,7 +49,7 @@ class Backlogs:
     async def of_members(self, names: Iterable[str] | None = None) -> dict[str, Backlog]:
         """Return the backlog of each named member, or of all members. Takes a few seconds at most.
 
-        It is unknown for a member that does not respond, or that runs a release before 0.4.0.
+        It is unknown for a member that does not respond.
         """
         names = [each.name for each in self._node.members()] if names is None else list(names)
         return dict(zip(names, await asyncio.gather(*map(self._query, names)), strict=True))
@@ -66,15 +65,11 @@ class Backlogs:
                     frame = await reader.read()
             # Another member may have taken over the address.
             return _backlog.decode(frame or b"") if peer.name == name else Backlog()
-        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+        except (OSError, TimeoutError, ClusterError, *DECODE_ERRORS):
             return Backlog()
 
     def _responds(self, name: str) -> bool:
-        """An older member would reject the stream, which both ends report as a fault."""
-        return any(
-            each.name == name and each.reachable and not 0 < each.schema < FIRST_SCHEMA
-            for each in self._node.members()
-        )
+        return any(each.name == name and each.reachable for each in self._node.members())
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         async with asyncio.timeout(self._timings.backlog_query_s):

@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import ParamSpec, Protocol, TypeVar
 
 from cluster import DataInUse
+from cluster.files import sync_directory
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged as Damaged
@@ -272,8 +273,8 @@ class LocalStorage:
         self._moving.add(spooled.checksum)
         try:
             self._move(spooled.path, target)
-            sync_folder(target.parent)
-            sync_folder(self._folder)  # group commit may have created the subdirectory unsynced
+            sync_directory(target.parent)
+            sync_directory(self._folder)  # group commit may have created the subdirectory unsynced
         finally:
             self._moving.discard(spooled.checksum)
         self.damage.mark_intact(spooled.checksum)
@@ -477,7 +478,7 @@ class LocalStorage:
         folder = self._folder / MARKERS
         folder.mkdir(exist_ok=True)
         marker_files.write_marker(folder / name, content, 0o600)
-        sync_folder(self._folder)
+        sync_directory(self._folder)
 
     async def delete_marker(self, name: str) -> None:
         """Delete an ownership marker, if it exists."""
@@ -623,15 +624,6 @@ def _copy_beside(path: Path, target: Path) -> Path:
         copy.unlink(missing_ok=True)
         raise
     return copy
-
-
-def sync_folder(folder: Path) -> None:
-    """Make renames and new files in a folder durable."""
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _is_full(folder: Path) -> bool:

@@ -20,7 +20,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.files import rename_durably, sync_directory_if_possible
+from cluster.files import rename_durably, replacing, sync_directory_if_possible
+from hexhub.formats.decoding import DECODE_ERRORS
 
 OWNER = "owner"
 WRITER = "writer-"
@@ -38,24 +39,17 @@ def write_marker(path: Path, content: bytes, mode: int) -> None:
         _write_new_file(path, content, mode)
     except OSError as error:
         if error.errno in NO_SPACE:
-            with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
+            with suppress(OSError, *DECODE_ERRORS):
                 if _write_without_space(path, content, mode):
                     return
         raise
 
 
 def _write_new_file(path: Path, content: bytes, mode: int) -> None:
-    temporary = path.with_name(f"{secrets.token_hex(8)}.partial")
-    try:
-        with temporary.open("xb") as file:
-            with suppress(OSError):  # not every share has permissions
-                os.fchmod(file.fileno(), mode)
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        rename_durably(temporary, path)
-    finally:
-        temporary.unlink(missing_ok=True)
+    with replacing(path, path.with_name(f"{secrets.token_hex(8)}.partial")) as file:
+        with suppress(OSError):  # not every share has permissions
+            os.fchmod(file.fileno(), mode)
+        file.write(content)
 
 
 def _write_without_space(path: Path, content: bytes, mode: int) -> bool:

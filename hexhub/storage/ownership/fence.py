@@ -138,8 +138,6 @@ class Fence:
 
         The first call always stores one, which makes copies of the stopped node stale.
         """
-        if self._node.store.schema_number < ledger.FENCING_SCHEMA:
-            return
         async with self._advancing:
             stored, epoch = self._stored, self.read_ledger().epoch
             covered = stored and stored.epoch == epoch and stored.applied >= self._changed_at

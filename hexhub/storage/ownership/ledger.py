@@ -17,8 +17,6 @@ PREFIX = "ownership_"
 LOST_UNTIL = PREFIX + "lost_until"
 FIRST_EPOCH = 1
 SESSIONS_MAX = 64
-FENCING_SCHEMA = 4
-"""Members at an older schema would clear their response cache for every token."""
 
 
 class Token(msgspec.Struct, frozen=True):
@@ -72,7 +70,7 @@ def read(view: View, kind: Kind, cluster: str) -> Ledger:
 
 def backup_epoch(view: View, cluster: str) -> int:
     """The epoch for a backup's header. 0 is also the epoch of older releases' backups."""
-    return read(view, "backups", cluster).epoch if view.schema_number >= FENCING_SCHEMA else 0
+    return read(view, "backups", cluster).epoch
 
 
 def issue_token(tx: Transaction, kind: Kind, cluster: str, session: str) -> Token:

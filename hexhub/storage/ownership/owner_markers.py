@@ -22,6 +22,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.storage.disk.marker_files import OWNER, WRITER
 from hexhub.storage.ownership import owner_queries
 from hexhub.storage.ownership.fence import Destination
@@ -93,7 +94,7 @@ async def read_marker(destination: Destination, name: str) -> Marker:
         return Marker(name.removeprefix(WRITER).removesuffix(COPY))
     try:
         return msgspec.json.decode(content or b"", type=Marker)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return Marker("unknown")  # an unreadable marker counts as another cluster's
 
 

@@ -27,8 +27,7 @@ class OwnerQuery:
     async def poll(self, destination: Destination) -> bool:
         """Send the query once, and return whether the owner has been active since.
 
-        A new fencing token also counts: an owner before 0.5.0 ignores the query, and the location
-        may be read-only for this hub.
+        A new fencing token also counts: the location may be read-only for this hub.
         """
         before, self._token = self._token, await destination.read_marker(FENCE)
         has_new_token = None not in (before, self._token) and before != self._token

@@ -214,13 +214,8 @@ class Fetcher:
         writer: FrameWriter,
     ) -> None:
         checksums = [each for each in checksums if each in queue.wanted]
-        batches = any(
-            m.name == name and m.schema >= protocol.GET_MANY_SCHEMA for m in self._members.current()
-        )
-        requests = [GetMany(checksums)] if batches else [Get(each) for each in checksums]
         async with asyncio.timeout(protocol.FRAME_TIMEOUT_S):
-            for request in requests:
-                await writer.write(msgspec.msgpack.encode(request))
+            await writer.write(msgspec.msgpack.encode(GetMany(checksums)))
         small: dict[bytes, bytes] = {}
         buffered = 0
         for number, checksum in enumerate(checksums, start=1):

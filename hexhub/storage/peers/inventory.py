@@ -15,6 +15,7 @@ import msgspec
 from cluster import ClusterError
 from hexhub.clock import Clock
 from hexhub.errors import Unavailable
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.disk.local import LocalStorage
 
@@ -35,7 +36,7 @@ class Missing(msgspec.Struct, frozen=True, tag=True):
     fetch: bool = False
     """Whether the member should also start fetching them."""
     cached: bool = False
-    """Whether a copy in a replica's cache counts. Members before 0.4.0 ignore this."""
+    """Whether a copy in a replica's cache counts."""
 
 
 class Wanted(msgspec.Struct, frozen=True, tag=True):
@@ -43,7 +44,7 @@ class Wanted(msgspec.Struct, frozen=True, tag=True):
 
 
 class Departing(msgspec.Struct, frozen=True, tag=True):
-    """Announces the recipient's removal. Members before 0.4.0 close the stream."""
+    """Announces the recipient's removal."""
 
 
 Request = Missing | Wanted | Departing
@@ -132,7 +133,7 @@ class Inventory:
                     async with asyncio.timeout(TIMEOUT_S):
                         await writer.write(msgspec.msgpack.encode(request))
                         found.update(_checksums.decode(await reader.read() or b""))
-        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+        except (OSError, TimeoutError, ClusterError, *DECODE_ERRORS):
             return None
         return found
 
@@ -142,7 +143,7 @@ class Inventory:
                 async with asyncio.timeout(TIMEOUT_S):
                     request = _request.decode(await reader.read() or b"")
                     await writer.write(msgspec.msgpack.encode(await self._evaluate(request)))
-        except (TimeoutError, msgspec.DecodeError, UnicodeDecodeError):
+        except (TimeoutError, *DECODE_ERRORS):
             return
 
     async def _evaluate(self, request: Request) -> list[bytes]:

@@ -4,8 +4,7 @@
     GetMany(checksums)     response: as for one Get per checksum
     Put(checksum, size)    response: `have`, or `send` and after the chunks `kept` or `full`
 
-A Put carries a small object inline. Older members ignore that field and respond with `send`.
-They do not know GetMany either, and receive pipelined Gets instead.
+A Put carries a small object inline.
 """
 
 from __future__ import annotations
@@ -28,8 +27,6 @@ PIECE = 512 * 1024
 SIZE_MAX = 1 << 30
 FRAME_TIMEOUT_S = 4.0
 """The timeout for sending or receiving one frame."""
-GET_MANY_SCHEMA = 4
-"""The schema of the first release that serves GetMany."""
 READ_BATCH = 16
 """How many objects are read from the disk, or from a stream, before other tasks can run."""
 
@@ -59,7 +56,7 @@ class Put(msgspec.Struct, frozen=True, tag=True):
     carried: dict[str, str] = {}
     data: bytes = b""
     is_copy: bool = False
-    """Whether no publish waits for the object. Members before 0.8.0 ignore this."""
+    """Whether no publish waits for the object."""
     is_prefetched: bool = False
     """Whether an operator requested the copy, so that it may use the space that caches leave."""
 

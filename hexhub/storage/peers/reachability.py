@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "reachability"
-FIRST_SCHEMA = 4
-"""The schema of the first release that has this service."""
 REACHED = b"reached"
 TIMEOUT_S = 8.0
 """Longer than the handshake timeout of the voter's own attempt."""
@@ -96,11 +94,7 @@ class Reachability:
         voters = {member.name: member for member in self._members() if not member.replica}
         if self._me not in voters:
             return []
-        return [
-            name
-            for name, member in voters.items()
-            if name != self._me and member.reachable and member.schema >= FIRST_SCHEMA
-        ]
+        return [name for name, member in voters.items() if name != self._me and member.reachable]
 
     def _check_once(self, name: str) -> asyncio.Task[None] | None:
         """Return the running check, or start one. Anyone can request a health check."""

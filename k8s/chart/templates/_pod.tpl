@@ -50,10 +50,7 @@
 {{- end }}
 {{- if .Values.hub }}
             - {name: HEXHUB_APPLY, value: /etc/hexhub}
-{{- /* 0.1.0 does not start with a setting that it does not have. */}}
-{{- if not (hasPrefix "0.1." (include "hexhub.taggedVersion" .)) }}
             - {name: HEXHUB_APPLY_SHARED, value: "true"}
-{{- end }}
 {{- end }}
 {{- range $name, $value := .Values.secrets.settings }}
             - name: {{ $name }}

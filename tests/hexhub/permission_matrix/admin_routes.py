@@ -17,7 +17,6 @@ READ = (
     "GET /health/{check}",
     "GET /hooks",
     "GET /import/package",
-    "GET /import/releases",
     "GET /issuers",
     "GET /issuers/{name}/logins",
     "POST /issuers/{name}/test",

@@ -8,11 +8,10 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import UPGRADE_ADVICE, ConnectionFailed, is_unknown_route
+from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.common.lock_files import read_lock
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options
 from hexhub.errors import Malformed
@@ -49,13 +48,7 @@ class ExportSource:
         self, options: Options, repository: str | None, include_blocked: bool, previous: str | None
     ) -> None:
         body = {"repository": repository, "include_blocked": include_blocked, "previous": previous}
-        try:
-            started = options.request("POST", ROUTE, body=body)
-        except Failed as error:
-            if not is_unknown_route(error):
-                raise
-            text = "this node cannot export packages: upgrade the hub to 0.6.0 or later"
-            raise Failed(text, ExitCode.NOT_FOUND) from None
+        started = options.request("POST", ROUTE, body=body)
         self.public_key: bytes = started["public_key"].encode()
         self.id: str = started["export"]
         self.repositories: dict[str, list[str]] = started["repositories"]
@@ -147,22 +140,13 @@ class ExportSource:
         self, repository: str, names: list[str], versions: bytes, *, is_complete: bool
     ) -> dict[str, bytes]:
         """Return the facts file that belongs to this `versions` file, by its path."""
-        try:
-            value = self._options.request(
-                "POST",
-                f"{ROUTE}/facts",
-                query=self._query(repository),
-                body={"packages": names, "complete": is_complete},
-                timeout_s=STREAM_TIMEOUT_S,
-            )
-        except Failed as error:
-            if not is_unknown_route(error):
-                raise
-            lacking = "its removals, and the advisories of blocked releases"
-            click.echo(
-                f"hexhub: the export of {repository} lacks {lacking}; {UPGRADE_ADVICE}", err=True
-            )
-            return {}
+        value = self._options.request(
+            "POST",
+            f"{ROUTE}/facts",
+            query=self._query(repository),
+            body={"packages": names, "complete": is_complete},
+            timeout_s=STREAM_TIMEOUT_S,
+        )
         value["versions_sha256"] = hashlib.sha256(versions).hexdigest()
         return {FACTS_FILE: json.dumps(value).encode()}
 

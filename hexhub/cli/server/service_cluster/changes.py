@@ -92,7 +92,7 @@ def _find_obstacle(node: Options, plan: Plan) -> str:
         status, _ = request_health(node, PATHS["ready"])
     except Failed:
         return "the node has not started"
-    if reason := state.get("state_reason") or state.get("waits_for"):
+    if reason := state.get("state_reason") or state.get("waiting_for"):
         return for_terminal(reason)
     if state["role"] == "joining" or (plan.joins and len(state["members"]) == 1):
         return "the leader has not added this node"

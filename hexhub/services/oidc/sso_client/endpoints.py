@@ -14,6 +14,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 from aiohttp import ClientError
 
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.outbound.http_client import Client, NotAllowed, TooLarge, read
 from hexhub.services.oidc.openid import Claims, Discovery, IssuerUnavailable
 from hexhub.services.oidc.sso_client.values import (
@@ -125,7 +126,7 @@ class Endpoints:
             raise IssuerUnavailable(f"{address} is unreachable: {type(error).__name__}") from error
         try:
             return status, msgspec.json.decode(found, type=dict[str, Any])
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except DECODE_ERRORS:
             if status == 200:
                 raise IssuerUnavailable(f"{address} did not return a JSON object") from None
             return status, {}

@@ -44,7 +44,7 @@ routes = Routes(operator_pipeline)
 
 USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
     disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
-KEY = """{name: str, identity: str, owner: str, permissions: [str], made_by=created_by: str|null,
+KEY = """{name: str, identity: str, owner: str, permissions: [str], created_by: str|null,
     revoke_at: time|null, created_at: time, used_at: time|null}"""
 RequestedPermission = dict[Literal["domain", "resource"], str | None]
 
@@ -211,7 +211,7 @@ def _key(view: View, key: Key) -> dict[str, object]:
         "permissions": [
             f"{p.domain}:{p.resource}" if p.resource else p.domain for p in key.permissions
         ],
-        "made_by": key.made_by or None,
+        "created_by": key.made_by or None,
         "revoke_at": key.revoke_at,
         "created_at": key.created_at,
         "used_at": use.used_at if use else None,
@@ -358,7 +358,8 @@ async def narrowed_keys(hub: Hub) -> object:
         {
             "organization": key.owner.partition(":")[2],
             "name": key.name,
-            "allow_again": organization_keys.grant_command(key),
+            "allow_again": (command := organization_keys.grant_command(key)),
+            "restore_command": command,  # the node's own check reads this value before encoding
         }
         for key in found
     ]

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import re
-
-from msgspec.structs import replace
-
 from hexhub.actions.hub_config.hub_config import (
     apply as apply_files,
     export_config,
 )
 from hexhub.domain.hub_config import config_items, hub_config
-from hexhub.formats.configuration.hub_config_file import HubFile
-from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -22,29 +16,13 @@ from hexhub.sites.shared.accounts import request_notices
 
 routes = Routes(operator_pipeline)
 
-EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
-
 
 @routes.get("/setup", allow=WRITE)
 @Spec(job="export", returns="object")
 async def export(call: Call) -> object:
     """Export the hub's configuration, which can contain full webhook URLs."""
     await request_notices.warn_of_exclusions(call)
-    file = await export_config(call.hub)
-    if EARLIER_CLI.match(call.user_agent) and (reduced := _for_earlier_cli(file)) != file:
-        omitted = "warning: this export omits allowed names or a removed issuer: upgrade the CLI"
-        responses.prepend_message(call, omitted)
-        file = reduced
-    return file
-
-
-def _for_earlier_cli(file: HubFile) -> HubFile:
-    """A CLI before 0.5.0 fails on the keys that it does not know."""
-    organizations = file.organizations and {
-        name: each and replace(each, allowed_names=None)
-        for name, each in file.organizations.items()
-    }
-    return replace(file, organizations=organizations, allowed_names=None, removed_issuers=None)
+    return await export_config(call.hub)
 
 
 @routes.put("/setup", allow=WRITE)

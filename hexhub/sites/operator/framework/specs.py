@@ -55,7 +55,7 @@ class Spec(Behavior):
     query: Mapping[str, Any] = field(default_factory=dict)
     """Like `body`."""
     ignored_query: tuple[str, ...] = ()
-    """Query parameters that a released client sends, and that have no effect."""
+    """Query parameters that the CLI sends with every upload, and that have no effect here."""
     may_be_empty: tuple[str, ...] = ()
     """The `RESTRICTIONS` whose omission cannot widen this route's change."""
     checks_unknown_fields: bool = False

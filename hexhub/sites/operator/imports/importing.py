@@ -8,7 +8,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
-from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
@@ -22,10 +21,8 @@ from hexhub.formats.packages import docs_archive, tarball
 from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, User
-from hexhub.sites.operator.framework.paging import list_page
+from hexhub.schema import PUBLIC, Organization, Owner, Package, User
 from hexhub.sites.operator.framework.pipeline import (
-    READ,
     WRITE,
     operator_origin,
     operator_pipeline,
@@ -122,7 +119,6 @@ async def import_release(
     call: Call,
     *,
     outer: Query[str | None],
-    private_dependencies: Query[str | None],
     dependencies: Query[str | None],
     dry_run: Query[bool],
 ) -> object:
@@ -149,9 +145,6 @@ async def import_release(
             vendors = upstreams.vendors_of(view, repository)
         warnings: list[str] = []
         candidate = candidates.check(read, repository, new=new, vendors=vendors, warnings=warnings)
-        # These may be imported after this release.
-        private = (private_dependencies or "").split()
-        candidate = requirements.assign(repository, candidate, private)
         pinned = parse_dependencies(dependencies or "")
         candidate = requirements.pin(candidate, pinned)
         value: dict[str, object] = {"package": candidate.name, "version": candidate.version}
@@ -233,33 +226,6 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
     ):
         if call.query.get(field) not in (None, seen):
             raise Invalid({"tar": f"the {field} field does not match the source registry"})
-
-
-@routes.get("/import/releases", allow=READ)
-@Spec(
-    returns="[{version: str, outer: str, retired: bool, docs: bool}]",
-    query={"repository": str | None},
-    paginated=True,
-)
-async def list_releases(call: Call, *, package: Query[str]) -> object:
-    """List the existing releases of `package`, so that an import can skip them."""
-    key = target_repository(call), package
-    found = await table_scans.read_in_thread(
-        call.hub.store,
-        lambda view: list(view.scan(Release, *key)) if view.get(Package, *key) else [],
-    )
-    return list_page(
-        call,
-        [
-            {
-                "version": each.version,
-                "outer": each.outer_checksum.hex(),
-                "retired": each.retirement is not None,
-                "docs": each.has_docs,
-            }
-            for each in found
-        ],
-    )
 
 
 @routes.post("/import/docs", allow=WRITE)

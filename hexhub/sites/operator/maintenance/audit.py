@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import datetime
 from itertools import islice
 
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
+from hexhub.formats.text.times import parse_utc
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.services.integrity import audit_chain
@@ -55,9 +56,8 @@ def _moment(text: str | None) -> datetime | None:
     if not text:
         return None
     try:
-        moment = datetime.fromisoformat(text)
-        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+        return parse_utc(text)
+    except ValueError:
         raise BadRequest("since: must be an ISO 8601 date or time, such as 2026-01-31") from None
 
 

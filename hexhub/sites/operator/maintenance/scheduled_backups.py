@@ -8,9 +8,9 @@ from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedules.base import IncompleteBackup, require_schedule
 from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.backup.schedules.latest import list_and_check
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.operations import backups
-from hexhub.errors import MemberTooOld, StorageFull, Unavailable
+from hexhub.errors import StorageFull, Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -50,12 +50,6 @@ async def list_backups(hub: Hub) -> object:
     except OSError as error:  # a full or read-only directory can still be listed
         problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
         state = location_state.inaccessible(problem)
-    with hub.store.view() as view:
-        if schedule.in_bucket and not problem:
-            try:  # an older leader treats the URL as a directory, and reports success
-                cluster_version.require(view, "0.3.0", "scheduled backups to S3")
-            except MemberTooOld as error:
-                problem = str(error)
     return {
         "location": schedule.location,
         "node": hub.node.settings.name,

@@ -340,7 +340,7 @@ async def show_suspension(hub: Hub) -> object:
     removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, paused: bool,
     key_unknown: bool, circuit: str, last_error: str|null,
-    requests: {'*': int}, under_way=in_flight: int}, last_transfer: str|null,
+    requests: {'*': int}, in_flight: int}, last_transfer: str|null,
     transfer: """
     + TRANSFER_STATUS
     + ", complete: "
@@ -390,6 +390,6 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
             "circuit": circuit.state,
             "last_error": circuit.last_error or mirror.releases.last_error,
             "requests": dict(mirror.upstream.results),
-            "under_way": current.under_way,
+            "in_flight": current.under_way,
         },
     }

@@ -21,7 +21,7 @@ from hexhub.sites.shared.projects.projects_locks import WHOLE_HUB
 
 
 async def allow(hub: Hub, origin: Origin, text: str) -> AllowedSource:
-    """Add an allowed source. Raises Invalid, MemberTooOld."""
+    """Add an allowed source. Raises Invalid."""
     url, is_own = sources.parse(text), False
     with suppress(Malformed):
         is_own = f"{url.location}/".startswith(f"{outbound_url.parse(hub.url).location}/")
@@ -65,7 +65,7 @@ def list_content(view: View) -> list[dict[str, Any]]:
 
 
 def parse_package(hub: Hub, text: str) -> tuple[str, str]:
-    """Parse `NAME` or `REPOSITORY:NAME`. Older members reject the latter as an invalid name."""
+    """Parse `NAME` or `REPOSITORY:NAME`."""
     repository, _, name = text.rpartition(":")
     with hub.store.view() as view:
         is_alias = repository == WHOLE_HUB and view.get(Organization, WHOLE_HUB) is None

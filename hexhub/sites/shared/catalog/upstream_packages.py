@@ -12,6 +12,7 @@ import msgspec
 
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.errors import HubError, NotFound, RemovedUpstream
+from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.packages.version import sort_key
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.http.call import Call
@@ -107,7 +108,7 @@ async def _document(mirror: Mirror, name: str) -> dict[str, Any]:
     try:
         copy = await mirror.document(name, f"packages/{name}")
         value = msgspec.json.decode(await mirror.verified.read(copy.row))
-    except (HubError, msgspec.DecodeError, UnicodeDecodeError):
+    except (HubError, *DECODE_ERRORS):
         return {}
     return value if isinstance(value, dict) else {}
 

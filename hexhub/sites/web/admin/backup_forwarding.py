@@ -11,9 +11,8 @@ from functools import wraps
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import backups
-from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
+from hexhub.errors import NoResponse, NotFound, Unavailable
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
@@ -39,11 +38,7 @@ def find_other_holder(call: Call, listed: Collection[str]) -> str | None:
 
 
 async def forward_page(call: Call, name: str) -> StreamResponse:
-    """Return the member's page. Raises MemberTooOld or Unavailable."""
-    for member in call.hub.node.members():
-        # The forms of an older page do not name their member.
-        if member.name == name and 0 < member.schema < SCHEMA_OF_RELEASE["0.8.0"]:
-            raise MemberTooOld(f"{name} still runs HexHub {member.version}")
+    """Return the member's page. Raises Unavailable."""
     try:
         async with asyncio.timeout(2 * call.hub.timings.backup_listing_s):
             return await forwarding.forward(call, name, {FORWARDED: "1"})

@@ -16,7 +16,7 @@ from hexhub.backup.threads import run_in_thread
 from hexhub.domain.core import audit
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.operations import backups
-from hexhub.errors import HubError, MemberTooOld, NotFound, Unavailable
+from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -58,7 +58,7 @@ async def show(call: Call) -> StreamResponse:
     if holder := backup_forwarding.find_other_holder(call, [each.name for each in files]):
         try:
             return await backup_forwarding.forward_page(call, holder)
-        except (MemberTooOld, Unavailable) as error:
+        except Unavailable as error:
             holder_problem = str(error)
     with hub.store.view() as view:
         outcomes = sorted(backups.outcomes(view).items())

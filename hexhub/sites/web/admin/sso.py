@@ -16,7 +16,7 @@ from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.sso import group_roles, identities, requirement, scim
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import describe_duration
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, User
@@ -91,7 +91,9 @@ def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, st
         "keep": "keep existing roles",
         "none": "treat as no groups",
     }[settings.missing_groups]
-    recheck = f"every {_format_duration(settings.recheck)}" if settings.recheck else "never"
+    interval = describe_duration(int(settings.recheck.total_seconds())).removeprefix("1 ")
+    recheck = f"every {interval}" if settings.recheck else "never"
+    grace = describe_duration(int(settings.grace.total_seconds())) if settings.grace else "none"
     return (
         ("Name", settings.name, "HEXHUB_OIDC_NAME"),
         ("Issuer", settings.issuer, "HEXHUB_OIDC_ISSUER"),
@@ -109,18 +111,8 @@ def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, st
             "enabled" if call.hub.password_sign_in else "disabled",
             "PASSWORD_SIGN_IN",
         ),
-        ("Grace period", _format_duration(settings.grace, "none"), "HEXHUB_OIDC_GRACE"),
+        ("Grace period", grace, "HEXHUB_OIDC_GRACE"),
     )
-
-
-def _format_duration(time: timedelta, nothing: str = "") -> str:
-    """Format a duration, such as `hour` or `3 days`. Return `nothing` for zero."""
-    seconds = int(time.total_seconds())
-    for unit, length in (("day", 86400), ("hour", 3600), ("minute", 60), ("second", 1)):
-        if seconds and seconds % length == 0:
-            count = seconds // length
-            return unit if count == 1 and not nothing else pluralize(count, unit)
-    return nothing
 
 
 @routes.post("/sso/groups", allow=pipeline.WRITE_ACCESS)

@@ -43,7 +43,6 @@ class Usage:
 
     figures: list[Figure]
     packages: list[tuple[str, int]]
-    is_recorded: bool
     has_gaps: bool = False
 
     @property
@@ -57,9 +56,8 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
     """Read the daily totals. `stored_now` has the current storage sizes."""
     rows = daily_usage.recent(view, today)
     counts = {day: row.totals if row else None for day, row in rows.items()}
-    is_recorded = daily_usage.is_recorded(view)
-    if not (is_recorded and any((*counts.values(), *stored_now.values()))):
-        return Usage([], [], is_recorded)
+    if not any((*counts.values(), *stored_now.values())):
+        return Usage([], [])
     totals, packages = Counter[str](), Counter[str]()
     for row in filter(None, rows.values()):
         totals.update(row.totals)
@@ -94,7 +92,7 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
             note="Refusals do not count mix builds that fail because the registry omits a blocked release.",
         ),
     ]
-    return Usage(figures, packages.most_common(PACKAGES_SHOWN), True, None in rows.values())
+    return Usage(figures, packages.most_common(PACKAGES_SHOWN), None in rows.values())
 
 
 def _figure(

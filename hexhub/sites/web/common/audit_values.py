@@ -8,7 +8,7 @@ import msgspec
 
 from hexhub.domain.auth.oauth_clients import CLI, LOCAL_MCP, SEEDED, SETUP
 from hexhub.domain.core import events, provenance
-from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import describe_duration
 from hexhub.schema import PUBLIC, AuditRecord, Provenance
 from hexhub.sites.web.common.formatting import format_limit
 
@@ -60,7 +60,7 @@ def details(record: AuditRecord) -> str:
     ):
         params.pop("repository", None)
     if str(params.get("rule")).startswith("cooldown") and str(params.get("value")).isdecimal():
-        params["minimum_age"] = _duration(int(params.pop("value")))
+        params["minimum_age"] = describe_duration(int(params.pop("value")))
     if (client := params.get("client_id")) and params.get("client") == client:
         del params["client_id"]
         params["client"] = CLIENT_NAMES.get(client, client)
@@ -98,13 +98,6 @@ def _format(value: Any) -> str:
 
 def _shorten(text: str) -> str:
     return text if len(text) <= VALUE_LENGTH_MAX else f"{text[:VALUE_LENGTH_MAX]}…"
-
-
-def _duration(seconds: int) -> str:
-    for length, unit in ((86_400, "day"), (3_600, "hour"), (60, "minute")):
-        if seconds % length == 0:
-            return pluralize(seconds // length, unit)
-    return pluralize(seconds, "second")
 
 
 FILTERS = {

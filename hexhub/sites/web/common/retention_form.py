@@ -45,8 +45,7 @@ def template_context(view: View, repository: str, package: str = "") -> dict[str
 async def submit(call: Call, repository: str, package: str = "") -> dict[str, Any] | None:
     """Handle the form. Returns template values for a preview or errors, None after a change."""
     store, act = call.hub.store, form_text(call, "act")
-    # Pages served by the previous release send `remove` from a button labeled "Keep all".
-    if package and act in ("keep_all", "remove"):
+    if package and act == "keep_all":
         row = retention.build_policy(repository, package, {"only": retention.KEEP_ALL}, call.now)
         await store.transact(retention.put, call.origin, row, call.now)
         return None

@@ -20,7 +20,7 @@ from hexhub.domain.sso import (
     removed_groups,
     scim,
 )
-from hexhub.errors import Errors, Forbidden, Invalid, MemberTooOld, NotFound
+from hexhub.errors import Errors, Forbidden, Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Identity
@@ -376,10 +376,6 @@ async def unlink(call: Call) -> StreamResponse:
         await call.hub.store.transact(identities.unlink_own, call.origin, user.username, call.now)
     except Invalid as error:
         return _settings_page(call, str(error.errors["identity"]), 422)
-    except MemberTooOld:
-        return _settings_page(
-            call, "The hub is being upgraded. Unlink your account afterward.", 409
-        )
     response = pages.redirect("/login")
     browser_sessions.clear_session_cookie(call, response)
     return response

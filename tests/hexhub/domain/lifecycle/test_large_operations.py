@@ -387,7 +387,9 @@ async def test_import_does_not_report_a_release_of_a_removed_package_as_present(
     assert scene.rows(s.Release, "acme", "core", "9.0.0")
     path = "/api/admin/import/release?repository=acme&user=mara"
     assert (await root.post(path, data=archive)).errors == {"name": "is reserved"}
-    assert (await root.get("/api/admin/import/releases?repository=acme&package=core")).value == []
+    assert (await root.get("/api/admin/import/package?repository=acme&package=core")).value[
+        "releases"
+    ] == {}
     await scene.finish(job)
 
 

@@ -204,7 +204,7 @@ def is_writer(module, function, calls):
     names = {each.id for each in nodes if isinstance(each, ast.Name)}
     names |= {each.attr for each in nodes if isinstance(each, ast.Attribute)}
     writes = called & {"tx.put", "tx.delete", "cascade.delete", "cascade.cascade_versions"}
-    handles = names & {"Release", "release", "stored_releases", "take_releases", "get_release"}
+    handles = names & {"Release", "release", "stored_releases", "get_release"}
     return bool(writes and handles) or ("put" if module == "releases" else "releases.put") in called
 
 

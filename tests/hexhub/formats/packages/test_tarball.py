@@ -6,7 +6,6 @@ import contextlib
 import hashlib
 import mmap
 import tracemalloc
-from collections.abc import Callable
 from pprint import pformat
 from typing import Any
 
@@ -18,11 +17,8 @@ from hexhub.formats.packages.tarball import (
     CONTENTS_SIZE_MAX,
     METADATA_SIZE_MAX,
     TARBALL_SIZE_MAX,
-    NotSmall,
-    Tarball,
     read,
     read_metadata,
-    read_small,
 )
 from tests.hexhub.formats.archives import (
     END,
@@ -267,41 +263,6 @@ def test_contents_are_never_whole_in_memory(size: int) -> None:
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < 2**20
-
-
-def result_or_error(reading: Callable[[bytes], Tarball], data: bytes) -> Tarball | str:
-    try:
-        return reading(data)
-    except Malformed as error:
-        return str(error)
-
-
-@pytest.mark.parametrize("case", [*GOOD, *BAD, *LENIENT], ids=lambda case: case["file"])
-def test_the_small_tarball_reader_agrees_with_the_full_reader(case: dict[str, Any]) -> None:
-    (path,) = GOLDEN.glob(f"*/{case['file']}")
-    data = path.read_bytes()
-    with contextlib.suppress(NotSmall):
-        assert result_or_error(read_small, data) == result_or_error(read, data)
-
-
-@pytest.mark.parametrize(
-    ("data", "long"),
-    [
-        (package(), False),
-        (package(file("a", bytes(100_000))), False),
-        (package(file("a", bytes(200_000))), True),
-        (package(b"x" * 5_000_000), False),  # wrong from its first bytes on
-        (package(file("a", bytes(200_000)) + b"x" * 1000), True),
-        (package(metadata=METADATA + b'{<<"a">>,[' + b"1," * 2000 + b"1]}.\n"), False),
-        (package(metadata=METADATA + b'{<<"a">>,[' + b"1," * 4000 + b"1]}.\n"), True),
-    ],
-)
-def test_the_small_tarball_reader_declines_expensive_input(data: bytes, long: bool) -> None:
-    if long:
-        with pytest.raises(NotSmall):
-            read_small(data)
-    else:
-        assert result_or_error(read_small, data) == result_or_error(read, data)
 
 
 @given(st.binary(max_size=700))

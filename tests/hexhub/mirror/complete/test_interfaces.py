@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.cli.mirroring.mirror import format_size
+from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.sites.web.admin import mirror_cache
 from hexhub.sites.web.common import formatting
 from tests.hexhub.browser import Browser

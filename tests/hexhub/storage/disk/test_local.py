@@ -249,7 +249,7 @@ async def test_an_object_cannot_be_renewed_before_its_directory_is_synced(
         go_on.wait(10)
 
     with monkeypatch.context() as patch:
-        patch.setattr(local, "sync_folder", sync)
+        patch.setattr(local, "sync_directory", sync)
         putting = asyncio.create_task(_put(storage, spool, b"body"))
         await asyncio.to_thread(syncing.wait, 10)
         checksum = hashlib.sha256(b"body").digest()
