@@ -39,7 +39,6 @@ TARBALL_SIZE_MAX = 134_217_728  # bytes; HEXHUB_PACKAGE_SIZE sets a hub's lower 
 VERSION_SIZE_MAX = 32
 CHECKSUM_SIZE_MAX = 128
 WARNINGS_MAX = 20
-"""Uncompressed size that typically takes 0.5 ms to read, and 8 ms at worst."""
 RESERVED_FILE = "hex_metadata.config"  # clients write this file beside the contents
 
 _SIZES_MAX = {
