@@ -18,19 +18,16 @@ from hexhub.domain.accounts import (
     pending_members,
     sso_confirmation,
 )
-from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import public_packages, publishing_rules, quotas
 from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import upstream_items, webhooks_items
+from hexhub.domain.hub_config import publisher_items, upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import notices, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import policies, release_rules, upstream_names
 from hexhub.domain.sso import group_roles, requirement
-from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
-from hexhub.domain.trusted_publishing.ci_claims import GITHUB
-from hexhub.domain.trusted_publishing.config_values import identity, name_of, value_of
+from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import Invalid
 from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.formats.configuration.hub_config_file import (
@@ -297,89 +294,6 @@ def _drop_empty(value: Any) -> Any:
     return [_drop_empty(item) for item in value] if isinstance(value, list) else value
 
 
-def _publishers(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
-    for row in view.scan(PublisherRow, *prefix):
-        value = value_of(row)
-        yield (row.repository, row.package, identity(value)), value
-
-
-def _same_source(view: View, name: Name, value: Any) -> Iterator[PublisherRow]:
-    """Yield the package's publishers with the issuer and source repository of `value`."""
-    for row in publishers.of_package(view, name[0], name[1]):
-        if row.issuer != value.get("issuer", GITHUB):
-            continue
-        old, new = row.claims.items(), value["claims"].items()
-        if row.about:
-            if row.about == ci_claims.identity(row.kind, value["claims"]):
-                yield row
-        elif old <= new or new <= old:  # A generic issuer has no claim for the repository.
-            yield row
-
-
-def edited_publishers(view: View, name: Name, value: Any) -> list[Name]:
-    """Return the publishers of which `value` could be an edited version, the likeliest first."""
-    rows = sorted(
-        _same_source(view, name, value), key=lambda row: row.workflow != value.get("workflow")
-    )
-    return [name_of(row) for row in rows]
-
-
-def _named_publishers(view: View, name: Name) -> list[PublisherRow]:
-    rows = publishers.of_package(view, name[0], name[1])
-    return [row for row in rows if name_of(row) == name]
-
-
-def _lost_access(view: View, name: Name) -> bool:
-    """A user's own publisher is not repaired, because that would restore the user's access."""
-    rows = [publishers.with_current_owner(view, row, None) for row in _named_publishers(view, name)]
-    return bool(rows) and all(
-        lost_fetch_access(view, row) and not _is_creators_own(view, row) for row in rows
-    )
-
-
-def _is_creators_own(view: View, row: PublisherRow) -> bool:
-    """Whether a publisher acts for its creator, or for the creator's organization."""
-    user = view.get(User, row.created_by.partition(":")[2])
-    if row.repository == PUBLIC and row.acts_for.startswith("org:") and user and not user.disabled:
-        return view.get(Membership, row.acts_for.removeprefix("org:"), user.username) is not None
-    return row.acts_for == row.created_by
-
-
-def lost_fetch_access(view: View, row: PublisherRow) -> bool:
-    """Whether a publisher's access to a repository has ended with that of its creator.
-
-    An SSO block does not count, because an apply would then add the publisher again and lift it.
-    """
-    row = publishers.with_current_owner(view, row, None)
-    return any(job_keys.fetch_problem(view, row, each, None) for each in row.fetches)
-
-
-def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    # Without the pinned IDs, whoever registers the repository's name next could publish.
-    pins = [row.pinned for row in _same_source(tx, name, value) if row.pinned]
-    _remove_publisher(tx, origin, name, now)  # a broken one
-    added = publishers.add(
-        tx,
-        origin,
-        name[0],
-        name[1],
-        value.get("issuer", GITHUB),
-        value["claims"],
-        value.get("workflow"),
-        value.get("environment"),
-        value.get("repositories"),
-        now,
-        expected=True,
-    )
-    if pins:
-        tx.put(msgspec.structs.replace(added, pinned=pins[-1]))
-
-
-def _remove_publisher(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
-    for row in _named_publishers(tx, name):
-        publishers.remove(tx, origin, row.repository, row.package, row.id, now)
-
-
 def _package(name: Name) -> str:
     return name[1] if len(name) > 1 else ""
 
@@ -609,12 +523,11 @@ KINDS = (
         near=lambda view, name: _policies(view, *name),
     ),
     Kind(
-        "publisher",
-        _publishers,
-        _put_publisher,
-        _remove_publisher,
-        is_broken=_lost_access,
-        near=lambda view, name: _publishers(view, *name[:2]),
+        publisher_items.PUBLISHER,
+        publisher_items.list_current,
+        publisher_items.put,
+        publisher_items.remove,
+        near=lambda view, name: publisher_items.list_current(view, *name[:2]),
     ),
     _publishing("secret_scan", None),
     _publishing("approvals", 0),

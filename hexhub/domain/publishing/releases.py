@@ -8,7 +8,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, publisher_authority
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, publishing_rules, quotas, release_meta
@@ -105,6 +105,7 @@ def put(
         if repository == PUBLIC:
             assert release.publisher is not None
             tx.put(Owner(repository=repository, package=name, username=release.publisher))
+            publisher_authority.set_first_owner(tx, name, organization, now)
     earlier = tx.get(Release, repository, name, release.version)
     release = objects.superseding(release, earlier)
     if earlier is not None:

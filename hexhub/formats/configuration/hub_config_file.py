@@ -68,13 +68,19 @@ class Quota(Part, kw_only=True):
 
 
 class Publisher(Part, kw_only=True):
-    """A trusted publisher, as in `hexhub publisher add`. The default issuer is GitHub Actions."""
+    """A trusted publisher, as in `hexhub publisher add`. The default issuer is GitHub Actions.
+
+    `owner`, `ignore_sso_block` and `grantors` apply only when the publisher is created.
+    """
 
     issuer: str | None = None
     claims: dict[str, str]
     workflow: str | None = None
     environment: str | None = None
     repositories: list[str] | None = None
+    owner: str | None = None
+    ignore_sso_block: bool | None = None
+    grantors: dict[str, str] | None = None
 
 
 class Secret(Part, kw_only=True):
