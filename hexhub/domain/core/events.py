@@ -47,6 +47,8 @@ CHANGES: Mapping[str, str] = {
     "owner.remove": "removed {user} from the owners of {package}",
     "publisher.add": "added a trusted publisher ({issuer}) to {package}",
     "publisher.remove": "removed a trusted publisher of {package}",
+    "publisher.reassign": "reassigned a trusted publisher of {package}",
+    "publisher.revoke": "revoked the fetch access of a trusted publisher of {package}",
     "publisher.refuse": "was refused as a publisher of {package}",
     "publisher.only": "changed whether {package} requires trusted publishing",
     "organization.create": "created the organization {name}",
