@@ -20,7 +20,12 @@ from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.trusted_publishing import ci_claims, publishers, removed_publishers
-from hexhub.domain.trusted_publishing.config_values import AUTHORITY, export_value, name_of
+from hexhub.domain.trusted_publishing.config_values import (
+    AUTHORITY,
+    export_value,
+    name_of,
+    value_of,
+)
 from hexhub.schema import PUBLIC, Membership, Publisher, User
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
@@ -160,11 +165,15 @@ def _with_former_authority(view: View, row: Publisher, former: Publisher, value:
         if mark and mark.account
         else row.grantors
     )
+    # An entry cannot state that a private package's publisher fetches nothing.
+    is_unchanged = value.get("repositories") == value_of(former).get("repositories")
+    fetches = former.fetches if is_unchanged else row.fetches
     return replace(
         row,
         acts_for=former.acts_for,
         ignores_sso_block=former.ignores_sso_block,
-        grantors={name: former.grantors.get(name, added[name]) for name in row.fetches},
+        fetches=fetches,
+        grantors={name: former.grantors.get(name, added[name]) for name in fetches},
     )
 
 

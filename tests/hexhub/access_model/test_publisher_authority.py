@@ -32,6 +32,7 @@ from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.domain.lifecycle import accounts, package_moves
 from hexhub.domain.publishing import releases
 from hexhub.domain.trusted_publishing import issuers, publishers, reassignment
+from hexhub.domain.trusted_publishing.config_values import value_of
 from hexhub.errors import Forbidden, Invalid, NotFound
 from tests.hexhub.packages import package
 
@@ -54,6 +55,12 @@ class Event:
     named: frozenset = frozenset()
     """The source repositories of the publishers that someone acted on by name."""
     moved: tuple[str, str] | None = None
+
+
+@pytest.fixture(autouse=True)
+def _unlimited_apply(monkeypatch):
+    """The limit counts the whole transaction, which here has all earlier events and jobs."""
+    monkeypatch.setattr(hub_config, "SIZE_MAX", 2**30)
 
 
 class Discard(Exception):
@@ -220,11 +227,15 @@ class World:
 
     def apply(self):
         file = self.random.choice(self.files)
-        # Only an entry with an owner names a publisher, and only one that its package lacks.
-        before = {(row.repository, row.package, row.about) for row in self.tx.scan(s.Publisher)}
+        # Only an entry with an owner names a publisher, and only one that its package lacks. After
+        # a move there and back, that includes a publisher that no longer lists a repository.
+        before = {
+            (row.repository, row.package, row.about, *value_of(row).get("repositories", ()))
+            for row in self.tx.scan(s.Publisher)
+        }
         wanted = self.apply_file(file)
         named = (
-            (*name[:2], entry["claims"]["repository"])
+            (*name[:2], entry["claims"]["repository"], *entry.get("repositories", ()))
             for name, entry in wanted["publisher"].items()
             if "owner" in entry
         )

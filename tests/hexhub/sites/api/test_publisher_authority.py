@@ -242,3 +242,13 @@ async def test_stored_authority_waits_for_every_member(scene, monkeypatch):
     ):
         assert "Cannot enable" in (await scene.node(*line.split())).err
     assert await scene.job() == WORKS
+
+
+async def test_an_edit_gives_no_fetch_access_to_a_publisher_that_has_none(scene):
+    await scene.run("publisher add side --issuer ci --claim repository=olaf/side")
+    await scene.run("package move hexpm/side acme")
+    entry = {"issuer": "ci", "claims": ENTRY["claims"]}
+    for each in (entry, entry | {"environment": "release"}):
+        await scene.apply({"organizations": {"acme": {"publishers": {"side": [each]}}}})
+    row = await scene.row("acme/side")
+    assert (row["environment"], row["repositories"]) == ("release", [])
