@@ -13,20 +13,19 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants, publisher_authority, sso_confirmation, stopped_publishers
+from hexhub.domain.accounts import grants, publisher_authority, stopped_publishers
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
-from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.core.managed_items import get_managed
-from hexhub.domain.trusted_publishing import ci_claims, publishers, removed_publishers
+from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers, removed_publishers
 from hexhub.domain.trusted_publishing.config_values import (
     AUTHORITY,
     export_value,
     name_of,
     value_of,
 )
-from hexhub.schema import PUBLIC, Membership, Publisher, User
+from hexhub.schema import PUBLIC, AppliedPart, Publisher
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
 PUBLISHER = "publisher"
@@ -78,7 +77,7 @@ def find_edited(view: View, name: Name, wanted: Mapping[Name, Any]) -> Name | No
 
 def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None:
     """Why an entry without a publisher is not applied; None if it is new, or can be restored."""
-    mark = removed_publishers.find(view, name)
+    mark = removed_publishers.find(view, name) or _find_source_mark(view, name, value)
     if mark is None and get_managed(view, PUBLISHER, name) is None:
         return None
     repository, package = name[:2]
@@ -96,20 +95,19 @@ def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None
         if problem and grantor != NO_GRANTOR:
             return f"it cannot fetch from {each}, because {problem}"
     creator = mark.account if mark else None
-    if creator and creator.startswith("user:") and _has_left(view, name, creator, now):
+    if creator and removed_publishers.has_left(view, repository, package, creator, now):
         return f"its creator {publisher_authority.to_name(creator)} no longer has access"
     return None
 
 
-def _has_left(view: View, name: Name, account: str, now: datetime) -> bool:
-    """Offboarding removes the publishers that a user controls, whichever account they act for."""
-    user = view.get(User, publisher_authority.to_name(account))
-    if user is None or user.disabled or sso_confirmation.is_lasting(view, user.username, now):
-        return True
-    organization = governing_organization(view, *name[:2])
-    return bool(
-        organization and not (user.admin or view.get(Membership, organization, user.username))
-    )
+def _find_source_mark(view: View, name: Name, value: Any) -> AppliedPart | None:
+    """While a source has a publisher, another entry for it is an addition and no restoration."""
+    if any(_same_source(view, name, value)):
+        return None
+    issuer = value.get("issuer", ci_claims.GITHUB)
+    kind = next((row.kind for row in issuers.list_all(view) if row.name == issuer), None)
+    about = kind and ci_claims.identity(kind, value["claims"])
+    return removed_publishers.find_source(view, name[1], issuer, about or "")
 
 
 def put(
@@ -157,7 +155,7 @@ def _with_named_authority(view: View, row: Publisher, value: Any, now: datetime)
 
 
 def _with_former_authority(view: View, row: Publisher, former: Publisher, value: Any) -> Publisher:
-    # Repositories that reappear with a moved or removed publisher's entry were not added by an edit.
+    # Repositories that reappear with a moved, removed or stopped publisher's entry were not added by an edit.
     mark = removed_publishers.find(view, name_of(row))
     named = value.get("grantors", {})
     added = (
@@ -180,6 +178,7 @@ def _with_former_authority(view: View, row: Publisher, former: Publisher, value:
 def remove(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
     """Delete the publishers that an entry matches."""
     for row in _matching(tx, name):
+        removed_publishers.record_if_stopped(tx, row, now)
         publishers.delete(tx, origin, row, now)
 
 

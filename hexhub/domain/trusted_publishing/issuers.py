@@ -7,10 +7,11 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import publisher_authority
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.trusted_publishing import ci_claims
+from hexhub.domain.trusted_publishing import ci_claims, removed_publishers
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Issuer, Publisher
 
@@ -76,6 +77,8 @@ def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
     tx.mark_revocation()
     row = find(tx, name)
     publishers = list(tx.find(Publisher, "job", name))
+    for each in publishers:
+        removed_publishers.record(tx, publisher_authority.load(tx, each), now)
     job_keys.delete_publishers(tx, publishers, now)
     if name == GITHUB.name:
         tx.put(Issuer(name=name, url="", kind=row.kind, created_at=now))

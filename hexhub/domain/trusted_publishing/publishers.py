@@ -237,7 +237,7 @@ def delete(tx: Transaction, origin: Origin, row: Publisher, now: datetime) -> No
 
 def delete_all(tx: Transaction, repository: str, package: str, now: datetime) -> None:
     """Delete a removed package's publishers, because its name may get a new owner."""
-    rows = list(tx.scan(Publisher, repository, package))
+    rows = of_package(tx, repository, package)
     for row in rows:
         removed_publishers.record(tx, row, now)
     job_keys.delete_publishers(tx, rows, now)

@@ -5,18 +5,33 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants
+from hexhub.domain.accounts import grants, publisher_authority, sso_confirmation
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.core.managed_items import get_managed, managed_row
 from hexhub.domain.trusted_publishing.config_values import name_of
-from hexhub.schema import AppliedPart, Publisher
+from hexhub.schema import AppliedPart, Membership, Publisher, User
 
-KIND = "removed publisher"
-"""No file names this kind, so no prune deletes its rows."""
+KIND, SOURCE_KIND = "removed publisher", "stopped publisher source"
+"""No file names these kinds, so no prune deletes their rows."""
 
 
 def record(tx: Transaction, row: Publisher, now: datetime) -> None:
     """Mark a publisher that is deleted or moved outside hub.yaml, with its creator."""
-    tx.put(managed_row(KIND, name_of(row), now, grants.creator(tx, row.created_by, row.created_at)))
+    creator = grants.creator(tx, row.created_by, row.created_at)
+    tx.put(managed_row(KIND, name_of(row), now, creator))
+    if _is_stopped(tx, row, now) or has_left(tx, row.repository, row.package, creator, now):
+        # Its entry may return with another workflow, or in the repository that a move leads to.
+        tx.put(managed_row(SOURCE_KIND, _source(row), now, creator))
+    else:
+        _forget_source(tx, row)
+
+
+def record_if_stopped(tx: Transaction, row: Publisher, now: datetime) -> None:
+    """Mark a publisher that hub.yaml deletes, if an earlier file would otherwise restart it."""
+    if _is_stopped(tx, row, now):
+        record(tx, row, now)
+    else:
+        _forget_source(tx, row)
 
 
 def record_edit(tx: Transaction, name: tuple[str, ...], now: datetime) -> None:
@@ -32,4 +47,35 @@ def find(view: View, name: tuple[str, ...]) -> AppliedPart | None:
 def forget(tx: Transaction, row: Publisher) -> None:
     """Delete the mark of a publisher that exists again."""
     if mark := find(tx, name_of(row)):
+        tx.delete(mark)
+
+
+def find_source(view: View, package: str, issuer: str, about: str) -> AppliedPart | None:
+    """Return the mark of a source whose last deleted publisher was stopped, or a departed user's."""
+    return get_managed(view, SOURCE_KIND, (package, issuer, about))
+
+
+def has_left(view: View, repository: str, package: str, creator: str, now: datetime) -> bool:
+    """Offboarding removes the publishers that a user controls, whichever account they act for."""
+    if not creator.startswith("user:"):
+        return False
+    user = view.get(User, publisher_authority.to_name(creator))
+    if user is None or user.disabled or sso_confirmation.is_lasting(view, user.username, now):
+        return True
+    organization = governing_organization(view, repository, package)
+    return bool(
+        organization and not (user.admin or view.get(Membership, organization, user.username))
+    )
+
+
+def _is_stopped(view: View, row: Publisher, now: datetime) -> bool:
+    return any(publisher_authority.find_problems(view, row, now))
+
+
+def _source(row: Publisher) -> tuple[str, str, str]:
+    return row.package, row.issuer, row.about or ""
+
+
+def _forget_source(tx: Transaction, row: Publisher) -> None:
+    if mark := find_source(tx, *_source(row)):
         tx.delete(mark)

@@ -252,3 +252,58 @@ async def test_an_edit_gives_no_fetch_access_to_a_publisher_that_has_none(scene)
         await scene.apply({"organizations": {"acme": {"publishers": {"side": [each]}}}})
     row = await scene.row("acme/side")
     assert (row["environment"], row["repositories"]) == ("release", [])
+
+
+SIDE = {"publishers": {"side": [ENTRY]}}
+
+
+@pytest.mark.parametrize(
+    ("line", "file"),
+    [
+        ("apply -f {folder}/empty.yaml --prune", SIDE),
+        ("publisher remove side {id}", {"publishers": {"side": [ENTRY | {"workflow": "ci.yml"}]}}),
+        ("package move hexpm/side acme", {"organizations": {"acme": SIDE}}),
+    ],
+    ids=["pruned", "removed and edited", "dropped by a move"],
+)
+async def test_a_stopped_publisher_that_is_deleted_does_not_return_with_an_entry(scene, line, file):
+    await scene.add_as_olaf()
+    await scene.apply(SIDE)
+    await scene.run("user suspend olaf")
+    (scene.folder / "empty.yaml").write_text("organizations: {acme: }")
+    await scene.run(line.format(folder=scene.folder, id=(await scene.row())["id"]))
+    assert "Skipped the removed publisher olaf/side" in (await scene.apply(file)).err
+    assert "no publisher" in await scene.job()
+
+
+async def test_a_publisher_that_was_deleted_with_its_issuer_does_not_return(scene):
+    await scene.add_as_olaf()
+    file = SIDE | {"issuers": (await scene.export())["issuers"]}
+    await scene.run("user suspend olaf")
+    await scene.run("issuer remove ci")
+    assert "Skipped the removed publisher olaf/side" in (await scene.apply(file)).err
+    assert "no publisher" in await scene.job()
+
+
+async def test_a_working_publisher_returns_after_a_prune(scene):
+    await scene.apply(SIDE)
+    await scene.run("user suspend olaf")
+    edited = {"publishers": {"side": [ENTRY | {"workflow": "ci.yml"}]}}
+    await scene.apply(edited)
+    await scene.apply(SIDE)
+    await scene.run("user resume olaf")
+    await scene.apply({"organizations": {"acme": None}}, "--prune")
+    assert "no publisher" in await scene.job()
+    await scene.apply(SIDE)
+    assert await scene.job() == WORKS
+
+
+async def test_an_earlier_file_does_not_renew_an_ended_grant_that_an_edit_dropped(scene):
+    await scene.add_as_olaf()
+    await scene.apply(SIDE)
+    await scene.run("org member remove acme olaf")
+    await scene.apply({"publishers": {"side": [ENTRY | {"repositories": None}]}})
+    printed = (await scene.apply(SIDE)).err
+    assert await scene.job() == CANNOT_FETCH
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
