@@ -78,6 +78,8 @@ def find_edited(view: View, name: Name, wanted: Mapping[Name, Any]) -> Name | No
 def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None:
     """Why an entry without a publisher is not applied; None if it is new, or can be restored."""
     mark = removed_publishers.find(view, name) or _find_source_mark(view, name, value)
+    if mark and mark.account is None and _has_working_publisher(view, name, value, now):
+        mark = None  # the entry is added beside the publisher that it was once edited into
     if mark is None and get_managed(view, PUBLISHER, name) is None:
         return None
     repository, package = name[:2]
@@ -98,6 +100,11 @@ def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None
     if creator and removed_publishers.has_left(view, repository, package, creator, now):
         return f"its creator {publisher_authority.to_name(creator)} no longer has access"
     return None
+
+
+def _has_working_publisher(view: View, name: Name, value: Any, now: datetime) -> bool:
+    rows = _same_source(view, name, value)
+    return any(not any(publisher_authority.find_problems(view, row, now)) for row in rows)
 
 
 def _find_source_mark(view: View, name: Name, value: Any) -> AppliedPart | None:

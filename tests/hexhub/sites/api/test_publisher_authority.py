@@ -307,3 +307,10 @@ async def test_an_earlier_file_does_not_renew_an_ended_grant_that_an_edit_droppe
     assert await scene.job() == CANNOT_FETCH
     await scene.run(command_in(printed))
     assert await scene.job() == WORKS
+
+
+async def test_an_entry_can_return_beside_its_edited_version(scene):
+    edited = ENTRY | {"workflow": "ci.yml"}
+    for entries in ([ENTRY], [edited], [edited, ENTRY]):
+        assert "publisher" not in (await scene.apply({"publishers": {"side": entries}})).err
+    assert await scene.job() == WORKS
