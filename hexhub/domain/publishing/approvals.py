@@ -18,7 +18,7 @@ from urllib.parse import quote
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import approvals_eligibility, permissions
+from hexhub.domain.accounts import approvals_eligibility, permissions, publisher_authority
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import owners, packages, publishing_rules
@@ -140,6 +140,8 @@ def publish(
         if (superseded := tx.get(StagedRelease, repository, name, release.version)) is not None:
             tx.delete(superseded)
             release = objects.superseding(release, superseded.release)
+        if owner is not None:  # before the uploader briefly becomes the owner
+            publisher_authority.set_first_owner(tx, name, owner, now)
         result = releases.put(
             tx,
             origin,

@@ -130,11 +130,20 @@ async def test_a_transfer_keeps_only_the_publisher_of_an_administrator(scene, ro
     assert (await scene.job() == WORKS) == (role == "admin")
 
 
-@pytest.mark.parametrize(("query", "owner"), [("", "user:olaf"), ("?owner=acme", "org:acme")])
-async def test_the_first_release_sets_the_owner(scene, query, owner):
+@pytest.mark.parametrize(
+    ("user", "query", "owner"),
+    [
+        ("olaf", "", "user:olaf"),
+        ("olaf", "?owner=acme", "org:acme"),
+        ("vera", "?owner=acme", "org:acme"),
+    ],
+)
+async def test_the_first_release_sets_the_owner(scene, user, query, owner):
     assert (await scene.apply({"publishers": {"fresh": [ENTRY]}})).err.count("publisher ") == 0
     assert (await scene.row("fresh"))["owner"] is None
-    assert (await scene.olaf.post(f"/api/publish{query}", data=package("fresh"))).status == 201
+    assert (
+        await getattr(scene, user).post(f"/api/publish{query}", data=package("fresh"))
+    ).status == 201
     assert (await scene.row("fresh"))["owner"] == owner
     assert await scene.job("fresh") == WORKS
 
