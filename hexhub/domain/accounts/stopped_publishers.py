@@ -42,7 +42,7 @@ def report_package(tx: Transaction, repository: str, package: str, now: datetime
 
 
 def report_user(tx: Transaction, username: str, organization: str | None, now: datetime) -> None:
-    """Name the publishers of an offboarded user's packages, and those that the user added."""
+    """Name the publishers of an offboarded user's packages, and those that depend on the user."""
     change_notices.add(tx, Lookup(KIND, _find_for_user, (username, organization, now)))
 
 
@@ -67,11 +67,20 @@ def _find_for_user(
     readers = organization or HUB
     for owned in view.find(Owner, "user", username, *filter(None, [organization])):
         yield from _find_for_package(view, owned.repository, owned.package, now, readers)
-    for stored in view.find(Publisher, "grant", f"user:{username}"):
-        row = publisher_authority.load(view, stored)
-        is_affected = organization is None or organization in row.fetches
-        if is_affected and (notice := describe(view, row, now, readers)):
+    # No index has the grantors, and a reassignment or hub.yaml can name others than the creator.
+    for row in publisher_authority.scan(view):
+        if organization not in (None, *row.fetches):
+            continue
+        if username not in publisher_authority.list_users(row):
+            continue
+        if notice := describe(view, row, now, readers):
             yield notice
+        elif organization and row.acts_for == f"user:{username}":
+            grant = grants.from_fetch_access(row, organization)
+            text = f"The publisher {grant.name} acts for {username}, and can still fetch from {organization}."
+            yield ChangeNotice(
+                KIND, text, f"To revoke that, run: {grant.command}", administrators_of=readers
+            )
 
 
 def _describe_working(view: View, row: Publisher, readers: str | None) -> ChangeNotice:

@@ -323,3 +323,21 @@ async def test_an_entry_can_return_beside_its_edited_version(scene):
     for entries in ([ENTRY], [edited], [edited, ENTRY]):
         assert "publisher" not in (await scene.apply({"publishers": {"side": entries}})).err
     assert await scene.job() == WORKS
+
+
+async def test_a_suspension_names_a_grant_for_a_publisher_that_another_account_added(scene):
+    await scene.apply(
+        {"publishers": {"side": [ENTRY | {"owner": "vera", "grantors": {"acme": "user:mara"}}]}}
+    )
+    printed = (await scene.run("user suspend mara")).err
+    assert "cannot fetch from acme: its access comes from mara, who is suspended" in printed
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+async def test_removing_a_member_names_their_publisher_that_can_still_fetch(scene):
+    await scene.run(ADD)
+    printed = (await scene.run("org member remove acme olaf")).err
+    assert "olaf/side for hexpm/side acts for olaf, and can still fetch from acme" in printed
+    await scene.run(re.search(r"hexhub (publisher revoke .+)", printed)[1])
+    assert await scene.job() == CANNOT_FETCH
