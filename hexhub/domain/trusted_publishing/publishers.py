@@ -20,7 +20,7 @@ from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import audit, audit_params, cluster_version, validation
-from hexhub.domain.core.actors import NOBODY
+from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.projects import projects
@@ -337,6 +337,25 @@ def _access_problem(view: View, row: Publisher, fetch: str | None, now: datetime
         return problem
     command = publisher_authority.reassign_command(view, row, now, fetch)
     return f"{problem}. A hub administrator can run `{command}`"
+
+
+def require_not_stopped(
+    view: View, actor: Actor, repository: str, package: str, now: datetime
+) -> None:
+    """Raise Unauthenticated if a job lacks a package because its source's publisher is stopped.
+
+    The exchange refuses nothing if the job also matches another package's working publisher.
+    """
+    key = actor.key or actor.exchanged_key
+    source = key.provenance if key else None
+    if source is None or permissions.allows(actor, "publish", f"{repository}/{package}"):
+        return
+    for row in of_package(view, repository, package):
+        if not row.about or row.about != (source.repository or "").casefold():
+            continue
+        is_same_issuer = issuers.find(view, row.issuer).url == source.issuer
+        if is_same_issuer and (problem := _access_problem(view, row, None, now)):
+            raise Unauthenticated(f"{repository}/{package}: {problem}")
 
 
 def _pin(tx: Transaction, row: Publisher, pins: dict[str, str]) -> None:

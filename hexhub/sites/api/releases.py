@@ -21,6 +21,7 @@ from hexhub.domain.publishing import (
     requirements,
 )
 from hexhub.domain.publishing.candidates import Candidate
+from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.rate_limits import PUBLISH
 from hexhub.formats.packages.tarball import Tarball
@@ -125,6 +126,8 @@ async def publish(call: Call) -> StreamResponse:
                 {"name": validation.package_name(first.metadata.get("name")) or validation.BLANK}
             )
         known = known_package(call, name)
+        with call.hub.store.view() as view:
+            publishers.require_not_stopped(view, call.actor, repository(call), name, call.now)
         permissions.require_write(
             call.actor, known, publishes=f"{repository(call)}/{name}", releases=True
         )

@@ -341,3 +341,18 @@ async def test_removing_a_member_names_their_publisher_that_can_still_fetch(scen
     assert "olaf/side for hexpm/side acts for olaf, and can still fetch from acme" in printed
     await scene.run(re.search(r"hexhub (publisher revoke .+)", printed)[1])
     assert await scene.job() == CANNOT_FETCH
+
+
+async def test_a_job_with_another_working_publisher_learns_why_one_is_stopped(scene):
+    await scene.add_as_olaf()
+    await scene.run("publisher add acme/core --issuer ci --claim repository=olaf/side")
+    await scene.run("publisher add acme/core --issuer ci --claim repository=acme/core")
+    await scene.run("user suspend olaf")
+    key = await scene.ci.key(repository="olaf/side", jti="own")
+    refused = await key.publish(package("side", "2.0.0"))
+    assert refused.status == 401
+    assert "acts for olaf, who is suspended" in refused.value["message"]
+    other = await scene.ci.key(repository="acme/core", jti="other")
+    assert "olaf" not in (await other.publish(package("side", "2.0.0"))).value["message"]
+    await scene.run(command_in(refused.value["message"]))
+    assert await scene.job() == WORKS
