@@ -130,11 +130,20 @@ async def test_a_transfer_keeps_only_the_publisher_of_an_administrator(scene, ro
     assert (await scene.job() == WORKS) == (role == "admin")
 
 
-@pytest.mark.parametrize(("query", "owner"), [("", "user:olaf"), ("?owner=acme", "org:acme")])
-async def test_the_first_release_sets_the_owner(scene, query, owner):
+@pytest.mark.parametrize(
+    ("user", "query", "owner"),
+    [
+        ("olaf", "", "user:olaf"),
+        ("olaf", "?owner=acme", "org:acme"),
+        ("vera", "?owner=acme", "org:acme"),
+    ],
+)
+async def test_the_first_release_sets_the_owner(scene, user, query, owner):
     assert (await scene.apply({"publishers": {"fresh": [ENTRY]}})).err.count("publisher ") == 0
     assert (await scene.row("fresh"))["owner"] is None
-    assert (await scene.olaf.post(f"/api/publish{query}", data=package("fresh"))).status == 201
+    assert (
+        await getattr(scene, user).post(f"/api/publish{query}", data=package("fresh"))
+    ).status == 201
     assert (await scene.row("fresh"))["owner"] == owner
     assert await scene.job("fresh") == WORKS
 
@@ -241,4 +250,109 @@ async def test_stored_authority_waits_for_every_member(scene, monkeypatch):
         f"apply -f {scene.folder}/hub.yaml",
     ):
         assert "Cannot enable" in (await scene.node(*line.split())).err
+    assert await scene.job() == WORKS
+
+
+async def test_an_edit_gives_no_fetch_access_to_a_publisher_that_has_none(scene):
+    await scene.run("publisher add side --issuer ci --claim repository=olaf/side")
+    await scene.run("package move hexpm/side acme")
+    entry = {"issuer": "ci", "claims": ENTRY["claims"]}
+    for each in (entry, entry | {"environment": "release"}):
+        await scene.apply({"organizations": {"acme": {"publishers": {"side": [each]}}}})
+    row = await scene.row("acme/side")
+    assert (row["environment"], row["repositories"]) == ("release", [])
+
+
+SIDE = {"publishers": {"side": [ENTRY]}}
+
+
+@pytest.mark.parametrize(
+    ("line", "file"),
+    [
+        ("apply -f {folder}/empty.yaml --prune", SIDE),
+        ("publisher remove side {id}", {"publishers": {"side": [ENTRY | {"workflow": "ci.yml"}]}}),
+        ("package move hexpm/side acme", {"organizations": {"acme": SIDE}}),
+    ],
+    ids=["pruned", "removed and edited", "dropped by a move"],
+)
+async def test_a_stopped_publisher_that_is_deleted_does_not_return_with_an_entry(scene, line, file):
+    await scene.add_as_olaf()
+    await scene.apply(SIDE)
+    await scene.run("user suspend olaf")
+    (scene.folder / "empty.yaml").write_text("organizations: {acme: }")
+    await scene.run(line.format(folder=scene.folder, id=(await scene.row())["id"]))
+    assert "Skipped the removed publisher olaf/side" in (await scene.apply(file)).err
+    assert "no publisher" in await scene.job()
+
+
+async def test_a_publisher_that_was_deleted_with_its_issuer_does_not_return(scene):
+    await scene.add_as_olaf()
+    file = SIDE | {"issuers": (await scene.export())["issuers"]}
+    await scene.run("user suspend olaf")
+    await scene.run("issuer remove ci")
+    assert "Skipped the removed publisher olaf/side" in (await scene.apply(file)).err
+    assert "no publisher" in await scene.job()
+
+
+async def test_a_working_publisher_returns_after_a_prune(scene):
+    await scene.apply(SIDE)
+    await scene.run("user suspend olaf")
+    edited = {"publishers": {"side": [ENTRY | {"workflow": "ci.yml"}]}}
+    await scene.apply(edited)
+    await scene.apply(SIDE)
+    await scene.run("user resume olaf")
+    await scene.apply({"organizations": {"acme": None}}, "--prune")
+    assert "no publisher" in await scene.job()
+    await scene.apply(SIDE)
+    assert await scene.job() == WORKS
+
+
+async def test_an_earlier_file_does_not_renew_an_ended_grant_that_an_edit_dropped(scene):
+    await scene.add_as_olaf()
+    await scene.apply(SIDE)
+    await scene.run("org member remove acme olaf")
+    await scene.apply({"publishers": {"side": [ENTRY | {"repositories": None}]}})
+    printed = (await scene.apply(SIDE)).err
+    assert await scene.job() == CANNOT_FETCH
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+async def test_an_entry_can_return_beside_its_edited_version(scene):
+    edited = ENTRY | {"workflow": "ci.yml"}
+    for entries in ([ENTRY], [edited], [edited, ENTRY]):
+        assert "publisher" not in (await scene.apply({"publishers": {"side": entries}})).err
+    assert await scene.job() == WORKS
+
+
+async def test_a_suspension_names_a_grant_for_a_publisher_that_another_account_added(scene):
+    await scene.apply(
+        {"publishers": {"side": [ENTRY | {"owner": "vera", "grantors": {"acme": "user:mara"}}]}}
+    )
+    printed = (await scene.run("user suspend mara")).err
+    assert "cannot fetch from acme: its access comes from mara, who is suspended" in printed
+    await scene.run(command_in(printed))
+    assert await scene.job() == WORKS
+
+
+async def test_removing_a_member_names_their_publisher_that_can_still_fetch(scene):
+    await scene.run(ADD)
+    printed = (await scene.run("org member remove acme olaf")).err
+    assert "olaf/side for hexpm/side acts for olaf, and can still fetch from acme" in printed
+    await scene.run(re.search(r"hexhub (publisher revoke .+)", printed)[1])
+    assert await scene.job() == CANNOT_FETCH
+
+
+async def test_a_job_with_another_working_publisher_learns_why_one_is_stopped(scene):
+    await scene.add_as_olaf()
+    await scene.run("publisher add acme/core --issuer ci --claim repository=olaf/side")
+    await scene.run("publisher add acme/core --issuer ci --claim repository=acme/core")
+    await scene.run("user suspend olaf")
+    key = await scene.ci.key(repository="olaf/side", jti="own")
+    refused = await key.publish(package("side", "2.0.0"))
+    assert refused.status == 401
+    assert "acts for olaf, who is suspended" in refused.value["message"]
+    other = await scene.ci.key(repository="acme/core", jti="other")
+    assert "olaf" not in (await other.publish(package("side", "2.0.0"))).value["message"]
+    await scene.run(command_in(refused.value["message"]))
     assert await scene.job() == WORKS
