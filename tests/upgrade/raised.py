@@ -12,7 +12,7 @@ NUMBERS = {
     "cluster/consensus/journal.py": r"^FORMAT = (\d+)$",
     "cluster/storage/log_entries.py": r"^VERSION = (\d+)$",
     "cluster/transport/handshake.py": r"^PROTOCOL: Final = (\d+)$",
-    "hexhub/schema/base.py": r"^schema = Schema\(number=(\d+)\)$",
+    "hexhub/schema/base.py": r"^schema = Schema\(number=(\d+),",
     "hexhub/backup/__init__.py": r"^FORMAT = (\d+)$",
     "hexhub/cli/mirroring/bundle.py": r"^FORMAT = (\d+)$",
     "hexhub/formats/crypto/sealed.py": r"^SINCE = \{(.*)\}$",

@@ -66,8 +66,12 @@ def cases(commits):
     return matrix.cases(commits, routine=[min(commits, key=ALL.index), PREVIOUS])
 
 
+previous = pytest.mark.parametrize("release", cases([PREVIOUS]), ids=label)
+"""Run a test with the only `release` that shares a cluster or a CLI with this one."""
+
+
 def previous_and(*older):
-    """Run a test with each of these commits as `release`, and with every release after them."""
+    """Run a test of stored data with each of these commits as `release`, and every later one."""
     later = ALL[max(map(ALL.index, older or [PREVIOUS])) :]
     return pytest.mark.parametrize(
         "release", cases(dict.fromkeys([PREVIOUS, *older, *later])), ids=label

@@ -13,7 +13,7 @@ from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.rolling import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, upgrade_stopped
 from tests.upgrade.upstream_handler import Handler
 
 OTHERS = [record(f"OTHER-{number}", f"library_{number}") for number in range(20_000)]
@@ -44,17 +44,13 @@ def test_a_forks_advisory_survives_the_upgrade_and_the_next_feed(tmp_path):
             old.operator("POST", "/advisories", advisories=OTHERS[at : at + 500])
         old.operator("POST", "/advisories", advisories=[record("GHSA-1", "oak", "acme/oak_fork")])
 
-        upgrade(new, members)
+        upgrade_stopped(members)
+        assert len(old.operator("GET", "/advisories")) == len(OTHERS) + 1
         new.operator(
             "POST", "/advisories", advisories=[record("NEW-1", "acme/oak_fork", rating="low")]
         )
         expected = {"GHSA-1": "critical", "NEW-1": "low"}
-        until(lambda: findings(old, key, "acme/oak_fork") == expected, "the older member sees both")
-        before = new.operator("GET", "/advisories")
-        assert len(before) == len(OTHERS) + 2
-        upgrade(old, members)
-        wait_for_migration(members)
-        assert old.operator("GET", "/advisories") == before
+        until(lambda: findings(old, key, "acme/oak_fork") == expected, "both advisories")
 
         feed = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         records = [*OTHERS, record("GHSA-1", "oak", day=2, rating="low")]

@@ -10,8 +10,6 @@ from tests.end_to_end.support.person import Person
 from tests.support import members
 from tests.support.node import PASSWORD, ROOT
 from tests.support.polling import until
-from tests.upgrade import releases
-from tests.upgrade.rolling import upgrade
 
 pytestmark = pytest.mark.subject("storage")
 
@@ -76,13 +74,3 @@ def test_every_node_serves_the_latest_backup_until_its_member_fails(tmp_path):
 
 def jobs_table(person):
     return person.get("/admin/jobs").body.partition(b"</table>")[0]
-
-
-def test_the_page_names_the_command_for_an_older_member(tmp_path):
-    with backed_up_cluster(tmp_path, releases.check_out(releases.V0_7_0)) as (cluster, holder):
-        node = cluster.others(holder)[0]
-        upgrade(node, cluster)
-        text = " ".join(sign_in([node]).get(PAGE).body.decode().split())
-        assert f"{holder.name} still runs HexHub 0.7.0" in text
-        assert f"hexhub backup list</code> on {holder.name}" in text
-        assert "No backups yet" not in text

@@ -11,7 +11,7 @@ from tests.upgrade import releases
 from tests.upgrade.released_cli import hexhub
 
 
-def test_an_older_hub_imports_the_export_and_skips_the_prefetch(tmp_path):
+def test_an_older_hub_imports_the_export(tmp_path):
     code, upstream = releases.check_out(releases.V0_7_0), Registry("hexpm")
     upstream.add(package("oak"), docs=docs())
     add_elixir(upstream, "1.18.4")
@@ -31,10 +31,3 @@ def test_an_older_hub_imports_the_export_and_skips_the_prefetch(tmp_path):
         done = hexhub(code, old, "mirror", "import", export)
         assert done.code == 0, done
         assert old.request("GET", "/docs/elixir-1.18.4.tar.gz").status == 200
-
-        old.create_user("root")
-        old.command("user", "admin", "root")
-        remote = {"HEXHUB_HUB": old.url, "HEXHUB_API_KEY": old.create_key("root", "admin")}
-        for environment in ({}, remote):
-            done = hexhub(ROOT, old, "mirror", "add", "oak", "--with-docs", **environment)
-            assert (done.code, "upgrade the hub to 0.8.0" in done.stdout) == (0, True), done

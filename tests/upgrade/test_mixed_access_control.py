@@ -63,7 +63,7 @@ def check_suspensions(new, old):
     until(lambda: fetches() == {200}, "a second resume overrides SCIM")
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
@@ -86,13 +86,6 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, rele
         path = "/api/packages/decimal/releases/1.1.0/docs"
         new.command("publisher", "add", "acme/later", "--issuer=github", "--claim=repository=a/b")
         controls = ("publisher only acme/later", "org publishing acme --secret-scan-ignore test/*")
-        if releases.is_before(release, releases.V0_2_0):
-            refused = new.request("POST", path, key=key, body=docs())
-            assert (refused.status, b"hub2 runs 0.1.0" in refused.body) == (409, True)
-            for control in controls:
-                assert "hub2 runs 0.1.0" in new.try_command(*control.split()).stderr
-            upgrade(old, members)
-            wait_for_migration(members)
         for control in controls:
             new.command(*control.split())
         assert new.request("POST", path, key=key, body=docs()).status < 300
@@ -102,7 +95,7 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, rele
         members.stop()
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **sso)
@@ -118,11 +111,7 @@ def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, rele
         token = "Bearer " + old.operator("POST", "/sso/scim-token")["token"]
         user = {"schemas": [USER], "userName": "vera@example.org", "externalId": "1"}
         member = [{"value": send(new, token, "POST", "/scim/v2/Users", user)["id"]}]
-        if releases.is_before(release, releases.V0_4_0):
-            (grant,) = new.operator("GET", "/grants/review")
-            assert (grant["name"], grant["created_by"]) == ("SCIM", "")
-        else:
-            assert new.operator("GET", "/grants/review") == []
+        assert new.operator("GET", "/grants/review") == []
 
         group = {"schemas": [GROUP], "displayName": "platform", "members": member}
         path = "/scim/v2/Groups/" + send(new, token, "POST", "/scim/v2/Groups", group)["id"]
@@ -141,15 +130,12 @@ def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, rele
         link = "/" + link.split("/", 3)[3]
         until(lambda: old.request("GET", link).status == 200, "the older member reads the link")
         mapped = new.try_command("issuer", "map", "github", "m", "mara")
-        if releases.is_before(release, releases.V0_4_0):
-            assert "hub2 runs 0.3.0" in mapped.stderr
-        else:
-            assert mapped.code == 0, mapped
+        assert mapped.code == 0, mapped
     finally:
         members.stop()
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_offboarding_reports_an_older_key_during_and_after_the_upgrade(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")

@@ -106,7 +106,7 @@ def assert_signed(node, pem, name="reviewed"):
         assert envelope.unseal(node.request("GET", path).body, key, size_max=1 << 20)
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_2_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_backups_restore_after_an_upgrade_and_a_key_rotation(tmp_path, release):
     root, stalling = releases.check_out(release), package("stalls")
     with ExitStack() as stack:
@@ -144,8 +144,7 @@ def test_backups_restore_after_an_upgrade_and_a_key_rotation(tmp_path, release):
             until(lambda: '"listening"' in replica.log_text(), "its reader processes")
             return replica
 
-        has_s3_backups = not releases.is_before(release, releases.V0_3_0)
-        initial = settings | s3 if has_s3_backups else settings
+        initial = settings | s3
         cluster = members.start(tmp_path, 3, root=root, **initial)
         for each in cluster:
             stack.callback(each.kill)
@@ -157,15 +156,10 @@ def test_backups_restore_after_an_upgrade_and_a_key_rotation(tmp_path, release):
             upgrade(each, cluster)
         fill(node)
         key, old_pem = node.create_key("mara", "api"), node.public_key()
-        if not has_s3_backups:
-            assert f"{last.name} runs" in node.try_command("signing-key", "rotate", "--yes").stderr
-            assert f"{last.name} runs" in node.operator("GET", "/backups")["problem"]
-        else:
-            # Each version continues the other's backups, and signs with the rotated key.
-            old_pem = json.loads(node.command("signing-key", "rotate", "--yes", "--json"))["pem"]
-            until(lambda: last.public_key() == old_pem, "the older member has the new key")
-            assert_signed(last, old_pem, "decimal")
-            back_up_and_compare(last, tmp_path / "older")
+        old_pem = json.loads(node.command("signing-key", "rotate", "--yes", "--json"))["pem"]
+        until(lambda: last.public_key() == old_pem, "the older member has the new key")
+        assert_signed(last, old_pem, "decimal")
+        back_up_and_compare(last, tmp_path / "older")
         with random_writes(last, key, "mixed"):
             for _ in range(3):
                 assert node.operator("POST", "/backups")["complete"]

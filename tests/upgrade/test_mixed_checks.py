@@ -2,13 +2,11 @@
 
 import json
 
-import pytest
-
 from tests.support.locks import mix_lock
 from tests.support.members import start
 from tests.upgrade import releases
 from tests.upgrade.api_requests import send
-from tests.upgrade.rolling import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade
 from tests.upgrade.write import fill
 
 PROJECT = "/api/orgs/acme/projects/shop"
@@ -26,7 +24,7 @@ def upload(node, key, *more):
     return node.request("PUT", f"{PROJECT}/lock?fail=high", key=key, body=lock).status
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_members_share_projects_advisories_and_policies(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
@@ -53,17 +51,9 @@ def test_members_share_projects_advisories_and_policies(tmp_path, release):
         file.write_text("reserved_names: [second_*]")
         old.command("apply", "-f", str(file), "--prune")
         rules = send(old, key, "GET", retention)["rules"]
-        if release == releases.V0_1_0:  # which does not prune this policy, but must obey it
-            assert rules["keep"] == 10**9
-        else:
-            assert rules is None
+        assert rules is None
 
         terms = {"reason": "Not reachable", "expires_on": "2999-01-01"}
-        if releases.is_before(release, releases.V0_2_0):
-            with pytest.raises(AssertionError, match="hub2 runs"):
-                send(new, key, "PUT", ACCEPTED, terms)
-            upgrade(old, members)
-            wait_for_migration(members)
         send(new, key, "PUT", ACCEPTED, terms)
         assert upload(old, key) == 200
     finally:

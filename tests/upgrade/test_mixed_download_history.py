@@ -1,4 +1,4 @@
-"""An upgraded member buffers its downloads until no older member remains."""
+"""The download history survives a rolling upgrade."""
 
 from contextlib import ExitStack
 
@@ -9,7 +9,7 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 
 
-@releases.previous_and(releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_downloads_during_a_rolling_upgrade_are_listed_after_it(tmp_path, release):
     with ExitStack() as stack:
         members = start(
@@ -24,10 +24,6 @@ def test_downloads_during_a_rolling_upgrade_are_listed_after_it(tmp_path, releas
         new.must_publish(package("acorn"), key)
         assert new.request("GET", "/tarballs/acorn-1.0.0.tar", key=key).status == 200
         upgrade(second, members)
-        if release == releases.V0_5_0:
-            result = new.operator("GET", "/downloads")
-            assert result["downloads"] == []
-            assert "until every cluster member runs" in result["limits"][0]
         upgrade(last, members)
         (row,) = until(
             lambda: last.operator("GET", "/downloads?user=mara&key=laptop")["downloads"],

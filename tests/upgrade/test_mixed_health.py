@@ -13,7 +13,7 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 
 
-@releases.previous_and(releases.V0_6_0)
+@releases.previous
 def test_a_broken_leaders_email_moves_to_an_upgraded_voter(tmp_path, release):
     with on_thread(mail_server) as mailbox:
         url = f"smtp://127.0.0.1:{mailbox.port}"
@@ -50,7 +50,7 @@ def test_a_broken_leaders_email_moves_to_an_upgraded_voter(tmp_path, release):
             members.stop()
 
 
-@releases.previous_and(releases.V0_7_0)
+@releases.previous
 def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_path, release):
     def doctor(node):
         output = node.try_command("doctor", "--json")
@@ -84,17 +84,12 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
             "set-up",
             "task hub_config_file",
         }
-        if releases.is_before(release, releases.V0_8_0):
-            (finding,) = others
-            assert finding["members"] == ["hub1"]
-            assert finding["message"] == "not checked: it has sent no results (version 0.7.0)"
-        else:
-            until(lambda: "not checked" not in str(doctor(new)[2]), "the older member's results")
-            until(
-                lambda: any(
-                    each["level"] == "bad" and "hub1" in each["members"] for each in doctor(new)[2]
-                ),
-                "the older member's problem",
-            )
+        until(lambda: "not checked" not in str(doctor(new)[2]), "the older member's results")
+        until(
+            lambda: any(
+                each["level"] == "bad" and "hub1" in each["members"] for each in doctor(new)[2]
+            ),
+            "the older member's problem",
+        )
     finally:
         members.stop()

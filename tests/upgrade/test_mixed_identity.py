@@ -10,7 +10,7 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_a_member_leads_resynchronizes_and_is_downgraded_among_older_ones(tmp_path, release):
     code = releases.check_out(release)
     with ExitStack() as stack:

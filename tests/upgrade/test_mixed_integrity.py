@@ -23,7 +23,7 @@ def tables(node):
     return state_file(Path(node.environment["DATA_DIR"]) / "cluster")
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_table_checks_and_rebuilds_work_across_a_rollback_and_an_upgrade(tmp_path, release):
     old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")
@@ -35,10 +35,7 @@ def test_table_checks_and_rebuilds_work_across_a_rollback_and_an_upgrade(tmp_pat
             upgrade(node, members)
         for _ in range(3):  # this many refused connections would be reported
             code, report = check(one)
-            if releases.is_before(release, releases.V0_4_0):
-                assert (code, report["not_compared"]) == (6, {"hub3": "runs version 0.3.0"})
-            else:
-                assert (code, report["not_compared"]) == (0, {})
+            assert (code, report["not_compared"]) == (0, {})
         assert not json.loads(one.command("cluster", "status", "--json")).get("refused")
 
         # 0.3.0 writes both files without updating their checksums.

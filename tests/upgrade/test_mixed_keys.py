@@ -1,4 +1,4 @@
-"""Limited keys are refused until every member enforces them."""
+"""Limited keys work during a rolling upgrade."""
 
 from tests.hexhub.packages import package
 from tests.support.members import start
@@ -14,8 +14,8 @@ def check_preset(creator, other, preset):
     assert other.request("GET", "/repos/acme/packages/core", key=key).status == 200
 
 
-@releases.previous_and(releases.V0_5_0, releases.V0_6_0)
-def test_limited_keys_wait_for_the_last_member(tmp_path, release):
+@releases.previous
+def test_both_releases_enforce_limited_keys(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), HEXHUB_README_PICTURES="false")
     try:
         members.wait_until_healthy()
@@ -25,11 +25,7 @@ def test_limited_keys_wait_for_the_last_member(tmp_path, release):
         first.must_publish(package("core"), first.create_key("mara", "api"), organization="acme")
         upgrade(first, members)
         for preset in PRESETS:
-            if releases.is_before(release, releases.V0_6_0):
-                refusal = first.try_command(*CREATE, *preset).stderr
-                assert "until every cluster member runs" in refusal
-            else:
-                check_preset(first, last, preset)
+            check_preset(first, last, preset)
 
         upgrade(last, members)
         wait_for_migration(members)

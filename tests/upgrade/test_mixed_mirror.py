@@ -63,7 +63,7 @@ def has_lists(node):
     return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, release):
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
@@ -106,7 +106,7 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
         members.stop()
 
 
-@releases.previous_and(releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream, release):
     names = [f"tree{number}" for number in range(60)]
     upstream.files = upstream_files.build(names, (), upstream.key)

@@ -12,7 +12,7 @@ from tests.upgrade.gate_findings import finding_kinds
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path, release):
     with ExitStack() as stack:
         (tmp_path / "upstream").mkdir()

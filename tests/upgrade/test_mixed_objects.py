@@ -14,7 +14,7 @@ from tests.upgrade.rolling import upgrade
 pytestmark = pytest.mark.subject("storage")
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_each_version_backfills_objects_from_the_other(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")

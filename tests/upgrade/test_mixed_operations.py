@@ -7,9 +7,8 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
-def test_only_an_oversized_move_requires_batches_on_every_member(tmp_path, release):
-    has_batches = not releases.is_before(release, releases.V0_4_0)
+@releases.previous
+def test_both_releases_run_and_follow_batches(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", DEPENDENCY_CHECK="off")
     try:
@@ -21,20 +20,14 @@ def test_only_an_oversized_move_requires_batches_on_every_member(tmp_path, relea
         key = old.create_key("mara", "api", "repositories")
         publish_large_package(old, key, "small", 8)
         publish_large_package(old, key, "large", 30)
-        if not has_batches:
-            assert old.try_command("package", "move", "large/core", "second").code == 6
         upgrade(new, members)
 
         new.command("package", "move", "small/core", "first")
         until(lambda: release_count(old, key, "first") == 8, "the old member sees the move")
-        if has_batches:
-            new.command("package", "move", "large/core", "second")
-            until(lambda: release_count(old, key, "second") == 30, "the old member has each batch")
-            old.command("package", "move", "second/core", "large")
-            until(lambda: release_count(new, key, "large") == 30, "the new member has each batch")
-        else:
-            refused = new.try_command("package", "move", "large/core", "second")
-            assert "Finish the upgrade" in refused.text
+        new.command("package", "move", "large/core", "second")
+        until(lambda: release_count(old, key, "second") == 30, "the old member has each batch")
+        old.command("package", "move", "second/core", "large")
+        until(lambda: release_count(new, key, "large") == 30, "the new member has each batch")
         retired = new.request(
             "POST",
             "/api/repos/large/packages/core/retire",

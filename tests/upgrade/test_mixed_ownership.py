@@ -17,7 +17,7 @@ def assert_owner(cluster):
         assert node.operator("GET", "/storage/status")["ownership"] == "owned"
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_an_upgrade_and_a_failover_need_no_claim(tmp_path, release):
     shared, separate = tmp_path / "backups", tmp_path / "backups-of-hub3"
     cluster = members.start(
@@ -35,11 +35,7 @@ def test_an_upgrade_and_a_failover_need_no_claim(tmp_path, release):
         first, *rest = cluster
         first.create_user("mara")
         key = first.create_key("mara", "api")
-        if releases.is_before(release, releases.V0_5_0):
-            # Before 0.5.0, a publish can fail because the nodes use the same temporary file.
-            until(lambda: first.publish(package("acorn"), key).status == 201, "a publish")
-        else:
-            first.must_publish(package("acorn"), key)
+        first.must_publish(package("acorn"), key)
         assert_owner(cluster)
         for node in rest:
             upgrade(node, cluster)

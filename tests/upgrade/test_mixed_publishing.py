@@ -21,7 +21,7 @@ def check_job_keys(new, old):
             assert old.publish(package("oak", "1.1.0"), key).status == status
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_6_0)
+@releases.previous
 def test_an_older_member_widens_no_key_and_leaves_no_stale_result(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     try:
@@ -38,10 +38,7 @@ def test_an_older_member_widens_no_key_and_leaves_no_stale_result(tmp_path, rele
             assert node.publish(package("oak", "2.0.0"), key).status == 201
             assert send(new, key, "GET", STATUS)["status"] == "staged"
             node.operator("POST", f"/staged/hexpm/oak/2.0.0/{action}", reason="A mistake")
-        if releases.is_before(release, releases.V0_7_0):
-            assert new.request("GET", STATUS, key=key).status == 404
-        else:
-            assert send(new, key, "GET", STATUS)["status"] == "approved"
+        assert send(new, key, "GET", STATUS)["status"] == "approved"
 
         staged = new.publish(package("oak", "3.0.0"), key).json()
         upgrade(old, members)

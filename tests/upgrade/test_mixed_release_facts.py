@@ -24,7 +24,7 @@ DURING = [f"during_{number}" for number in range(8)]
 REMOVED = [f"removed_{number}" for number in range(8)]
 
 
-@releases.previous_and(releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_both_releases_enforce_each_others_facts(tmp_path, release):
     upstream = HexUpstream("hexpm", vendor=False)
     for name in (*BEFORE, *DURING, *REMOVED):

@@ -63,7 +63,7 @@ def creating_keys(node, key):
         thread.join()
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_busy_cluster_revokes_during_its_upgrade_and_finishes_it(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", RATE_LIMITS="false")

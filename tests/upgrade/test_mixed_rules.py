@@ -6,20 +6,17 @@ from tests.upgrade import releases
 from tests.upgrade.rolling import upgrade, wait_for_migration
 
 
-@releases.previous_and(releases.V0_7_0)
-def test_no_older_member_reads_a_narrow_grant(tmp_path, release):
+@releases.previous
+def test_both_releases_share_rules(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     try:
         members.wait_until_healthy()
         new, old = members
         upgrade(new, members)
         narrow = ("rules", "allow", "jason", "--despite", "cooldown")
-        if releases.is_before(release, releases.V0_8_0):
-            assert "every cluster member runs HexHub 0.8.0" in new.try_command(*narrow).text
-        else:
-            new.command(*narrow)
-            until(lambda: old.operator("GET", "/rules"), "the grant")
-            old.command("rules", "remove", "allow-despite-cooldown jason")
+        new.command(*narrow)
+        until(lambda: old.operator("GET", "/rules"), "the grant")
+        old.command("rules", "remove", "allow-despite-cooldown jason")
         new.command("rules", "deny", "evil", "--reason", "Malware")
         until(lambda: "refused" in old.command("rules", "explain", "evil", "1.0.0"), "the block")
 
@@ -32,8 +29,8 @@ def test_no_older_member_reads_a_narrow_grant(tmp_path, release):
         members.stop()
 
 
-@releases.previous_and(releases.V0_9_0)
-def test_an_advisory_exemption_waits_for_every_member(tmp_path, release):
+@releases.previous
+def test_both_releases_share_an_advisory_exemption(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     exempt = ("rules", "allow", "cowlib", "--despite", "CVE-2026-1")
     exempt += ("--reason", "No fix", "--expires", "2999-01-01")
@@ -41,12 +38,6 @@ def test_an_advisory_exemption_waits_for_every_member(tmp_path, release):
         members.wait_until_healthy()
         new, old = members
         upgrade(new, members)
-        if releases.is_before(release, releases.V0_10_0):
-            assert "every cluster member runs HexHub 0.10.0" in new.try_command(*exempt).text
-            assert old.operator("GET", "/rules") == []
-
-            upgrade(old, members)
-            wait_for_migration(members)
         new.command(*exempt)
         assert [each["expires_on"] for each in old.operator("GET", "/rules")] == ["2999-01-01"]
     finally:

@@ -1,4 +1,4 @@
-"""Inheritance is previewed during a rolling upgrade, and starts with the migration to schema 5."""
+"""Settings are inherited during a rolling upgrade."""
 
 from tests.hexhub.packages import package
 from tests.support.members import start
@@ -14,8 +14,8 @@ def check_inheritance(members, reporter):
     assert "is inherited from hub1 on hub2, hub3" in reporter.command("doctor")
 
 
-@releases.previous_and(releases.V0_5_0, releases.V0_6_0)
-def test_inheritance_starts_with_the_migration(tmp_path, release):
+@releases.previous
+def test_both_releases_inherit_the_strictest_setting(tmp_path, release):
     old, own = releases.check_out(release), {"hub1": {"ANONYMOUS_READ": "false"}}
     members = start(tmp_path, 3, root=old, own=own, HEXHUB_README_PICTURES="false")
     try:
@@ -25,16 +25,10 @@ def test_inheritance_starts_with_the_migration(tmp_path, release):
         strict.must_publish(package("pine"), strict.create_key("mara", "api"))
         for node in (strict, unset):
             upgrade(node, members)
-        if releases.is_before(release, releases.V0_6_0):
-            preview = "ANONYMOUS_READ=false will be inherited from hub1 on hub2"
-            until(lambda: preview in unset.try_command("doctor").stdout, "the preview")
-            assert "the settings of hub3 are unknown" in strict.try_command("doctor").stdout
-            assert unset.request("GET", TARBALL).status == 200
-        else:
-            check_inheritance(members, last)
+        check_inheritance(members, last)
         assert {each.request("GET", "/health/ready").status for each in members} == {200}
 
-        archive = str(tmp_path / "older.tar.gz")  # with rows of a table that 0.5.0 does not know
+        archive = str(tmp_path / "older.tar.gz")
         last.command("backup", "create", archive, "--without-secrets")
         last.command("backup", "verify", archive)
 

@@ -11,8 +11,8 @@ CACHED = [f"cached{number}" for number in range(9)]
 UNCACHED = [f"uncached{number}" for number in range(9)]
 
 
-@releases.previous_and(releases.V0_6_0)
-def test_headers_are_relayed_and_tls_waits_for_the_last_member(tmp_path, release):
+@releases.previous
+def test_headers_are_relayed_and_tls_admits_files(tmp_path, release):
     with chained_upstream.serving_on_thread() as upstream:
         for name in (*CACHED, *UNCACHED, "later"):
             upstream.publish(name, "1.0.0")
@@ -33,9 +33,6 @@ def test_headers_are_relayed_and_tls_waits_for_the_last_member(tmp_path, release
                     assert node.request("GET", path).body == upstream.files[path]
 
             upstream.enter(Phase.NO_RSA)
-            if releases.is_before(release, releases.V0_7_0):
-                refused = first.request("GET", "/repo/packages/later")
-                assert (refused.status, b"upgrade every member" in refused.body) == (502, True)
             old.environment["HEXHUB_UPSTREAM_VERIFY"] = "tls"
             upgrade(old, members)
             paths = [f"/tarballs/{name}-1.0.0.tar" for name in (*CACHED, "later")]

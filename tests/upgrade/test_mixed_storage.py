@@ -24,7 +24,7 @@ def findings(node):
     ]
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_sharing_with_an_older_member_and_a_mistyped_prefix_are_reported(tmp_path, release):
     old = releases.check_out(release)
     with ExitStack() as stack:
@@ -42,15 +42,7 @@ def test_sharing_with_an_older_member_and_a_mistyped_prefix_are_reported(tmp_pat
 
         upgrade(correct, cluster)
         correct.must_publish(package("mixed"), key)
-        if releases.is_before(release, releases.V0_4_0):
-            assert sharing(correct) == "unverified"
-            assert any(
-                f"{older.name} runs a release before 0.4.0" in each for each in findings(correct)
-            )
-            refused = correct.try_command("storage", "migration", "start", "--to", "local")
-            assert (refused.code, "runs 0.3.0" in refused.stderr) == (5, True)
-        else:
-            until(lambda: sharing(correct) == sharing(older) == "verified", "verified sharing")
+        until(lambda: sharing(correct) == sharing(older) == "verified", "verified sharing")
 
         odd.environment["S3_BUCKET_PATH"] = "hbu"
         upgrade(odd, cluster)

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.subject("cluster")
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 
-@releases.previous_and(releases.V0_3_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_voters_change_under_an_older_leader(tmp_path, release):
     code = releases.check_out(release)
     with ExitStack() as stack:
@@ -34,7 +34,7 @@ def test_voters_change_under_an_older_leader(tmp_path, release):
         upgrade(new, members)
         new.command("cluster", "transfer", old.name)
         status = new.command("cluster", "status", "--wait")
-        assert ("unknown" in status) == releases.is_before(release, releases.V0_4_0)
+        assert "unknown" not in status
 
         dead.kill()
         waited = new.try_command("cluster", "status", "--wait", "--timeout", "0")

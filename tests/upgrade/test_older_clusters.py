@@ -1,6 +1,5 @@
 """Clusters from before the previous release: stopped upgrades work, and rolling ones are refused."""
 
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -9,10 +8,10 @@ from hexhub import __version__
 from hexhub.schema import schema
 from tests.hexhub.packages import package
 from tests.support.members import start
-from tests.support.node import ROOT
+from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.rolling import wait_for_migration
+from tests.upgrade.rolling import install, upgrade_stopped, wait_for_migration
 from tests.upgrade.saved_stores import check
 from tests.upgrade.write import fill
 
@@ -29,15 +28,6 @@ def filled_cluster(tmp_path, release):
         yield members
     finally:
         members.stop()
-
-
-def install(nodes, root):
-    """Stop these nodes, and start them together with other code."""
-    for node in nodes:
-        assert not node.runs or node.stop() == 0
-        node.root = root
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda node: node.start(), nodes))
 
 
 def wait_until_held(node):
@@ -73,14 +63,12 @@ def assert_equal_tables(node):
     assert (report["comparison"], len(report["digests"])) == ("equal", 3), report
 
 
-@pytest.mark.parametrize("release", releases.ALL, ids=releases.label)
+@pytest.mark.parametrize("release", releases.cases(releases.ALL), ids=releases.label)
 def test_a_stopped_cluster_upgrades(tmp_path, release):
     with filled_cluster(tmp_path, release) as members:
         key = members.leader.create_key("mara", "api")
         before = members.leader.request("GET", "/api/packages/decimal", key=key).json()
-        assert members.stop() == [0, 0, 0]
-        install(members.nodes, ROOT)
-        wait_for_migration(members)
+        upgrade_stopped(members)
         assert_equal_data(members)
         first = members.nodes[0]
         after = first.request("GET", "/api/packages/decimal", key=key).json()
@@ -158,3 +146,17 @@ def test_a_lone_survivor_recovers(tmp_path):
         survivor.start()
         until(lambda: survivor.healthy_among(1), "the survivor serves")
         check(survivor)
+
+
+@pytest.mark.parametrize("release", [releases.V0_2_0, releases.V0_10_0], ids=releases.label)
+def test_the_cli_changes_nothing_on_an_older_node(tmp_path, release):
+    node = RunningNode(tmp_path, {"HEXHUB_README_PICTURES": "false"}, releases.check_out(release))
+    try:
+        node.create_user("mara")
+        node.root = ROOT  # only the CLI
+        refused = node.try_command("user", "disable", "mara")
+        assert refused.code == 6
+        assert f"needs {releases.PREVIOUS_VERSION} or later" in refused.stderr
+        assert [each["disabled"] for each in node.operator("GET", "/users")] == [False]
+    finally:
+        node.stop()

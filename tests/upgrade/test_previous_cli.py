@@ -73,13 +73,12 @@ def exit_codes(folder, node_code, cli_code):
         assert node.stop() == 0
 
 
-@releases.previous_and(releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_the_exit_codes_are_those_of_its_own_node(tmp_path, release):
     previous = releases.check_out(release)
     expected = exit_codes(tmp_path / "old", previous, previous)
     assert expected["export --json"] == 0
-    if not releases.is_before(release, releases.V0_6_0):
-        assert expected["package export /srv/hex"] == 0
-        assert (tmp_path / "old/srv/hex").is_dir()
+    assert expected["package export /srv/hex"] == 0
+    assert (tmp_path / "old/srv/hex").is_dir()
     assert list(expected.values()).count(0) > 60
     assert exit_codes(tmp_path / "new", ROOT, previous) == expected

@@ -30,7 +30,9 @@ class Jobs:
 
     def run(self, node, name):
         audience = send(node, None, "GET", "/api/oidc/audience")["audience"]
-        jwt = self.issuer.sign(audience, repository=f"ci/{name}", repository_id="7", event_name="push")
+        jwt = self.issuer.sign(
+            audience, repository=f"ci/{name}", repository_id="7", event_name="push"
+        )
         body, headers = json.dumps({"jwt": jwt}).encode(), {"content-type": "application/json"}
         response = node.request("POST", "/api/trusted-publishing/token", body=body, headers=headers)
         if response.status != 200:
@@ -56,7 +58,11 @@ def fill(old, issuer):
     old.command("issuer", "add", "ci", issuer.url, "--kind", "github")
 
     def entry(name):
-        return {"issuer": "ci", "claims": {"repository": f"ci/{name}"}, "repositories": ["platform"]}
+        return {
+            "issuer": "ci",
+            "claims": {"repository": f"ci/{name}"},
+            "repositories": ["platform"],
+        }
 
     old.operator("PUT", "/setup", files=[{"publishers": {"pending": [entry("pending")]}}])
     send(old, keys["mara"], "POST", "/api/repos/acme/packages/private/publishers", entry("private"))
@@ -92,7 +98,7 @@ def check_migrated(node, jobs):
     jobs.check(node, ["leavers_shared"], (201, 200))
 
 
-@releases.previous_and(releases.V0_11_0)
+@releases.previous
 def test_a_rolling_upgrade(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
     try:

@@ -10,13 +10,10 @@ from fnmatch import fnmatchcase
 from itertools import count
 from urllib.parse import urlencode
 
-import pytest
-
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 
-WITH_ADMIN_API = releases.ALL[releases.ALL.index(releases.V0_3_0) :]
 WIDENED = {
     'POST /hooks org=""': "sent every organization's events to the URL",
     'POST /import/* repository=""': "imported private data into the public repository",
@@ -95,7 +92,7 @@ def admin_api(folder, code):
         node.stop()
 
 
-@pytest.mark.parametrize("release", releases.cases(WITH_ADMIN_API), ids=releases.label)
+@releases.previous
 def test_null_and_empty_optional_values_are_still_accepted(tmp_path, release):
     accepted, refused, unique = set(), {}, count()
     with (

@@ -1,15 +1,19 @@
 """The upgrade tests include the previous release, from which most users upgrade."""
 
+import ast
 import importlib
 import re
 
 import pytest
 
-from hexhub import __version__
+from hexhub import OLDEST_SUPPORTED, __version__
+from hexhub.schema import schema
 from tests.support.node import ROOT
 from tests.upgrade import releases
 from tests.upgrade.write import ARCHIVES
 from tests.upgrade.write_saved_files import archive_of
+
+GATE = re.compile(r"cluster_version\.(is|require)_migrated\(")
 
 
 def test_every_version_in_the_changelog_is_a_known_release():
@@ -44,6 +48,42 @@ def routine_releases(test):
 def test_every_mixed_cluster_test_runs_the_previous_release(module):
     for name, test in vars(importlib.import_module(f"tests.upgrade.{module}")).items():
         if name.startswith("test_"):
-            assert releases.PREVIOUS in routine_releases(test), (
-                f"decorate {name} with releases.previous_and"
+            assert routine_releases(test) == [releases.PREVIOUS], (
+                f"decorate {name} with releases.previous"
             )
+
+
+def test_the_floor_is_the_previous_release():
+    assert OLDEST_SUPPORTED == releases.PREVIOUS_VERSION
+    assert schema.oldest_live == releases.SCHEMAS[OLDEST_SUPPORTED]
+
+
+def find_gates(root):
+    """Return the name of each function that waits for the migration, with its file's name."""
+    return {
+        (file.name, function.name)
+        for file in (root / "hexhub").rglob("*.py")
+        if GATE.search(text := file.read_text("utf-8"))
+        for function in ast.walk(ast.parse(text))
+        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef)
+        and GATE.search(ast.unparse(function))
+    }
+
+
+def test_no_gate_outlives_its_release():
+    outlived = find_gates(ROOT) & find_gates(releases.check_out(releases.PREVIOUS))
+    assert not outlived, "every member now runs the release of these gates: delete them"
+
+
+def test_no_other_code_branches_on_a_schema_number():
+    comparing = {
+        file.relative_to(ROOT).as_posix()
+        for file in (ROOT / "hexhub").rglob("*.py")
+        if re.search(r"[._]schema(_number)? [<>]|[<>]=? [\w.]*_SCHEMA", file.read_text("utf-8"))
+    }
+    assert comparing == {
+        "hexhub/backup/archive/read.py",
+        "hexhub/cli/server/upgrade_preview.py",
+        "hexhub/derived/node_state.py",
+        "hexhub/domain/core/cluster_version.py",
+    }

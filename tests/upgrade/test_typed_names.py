@@ -11,7 +11,7 @@ from tests.support.node import ROOT, RunningNode, run
 from tests.upgrade import releases
 
 
-@releases.previous_and(releases.V0_6_0)
+@releases.previous
 @pytest.mark.parametrize("older", ["node", "cli"])
 def test_incident_commands_work_across_releases(tmp_path, older, release):
     previous = releases.check_out(release)

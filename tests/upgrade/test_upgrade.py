@@ -248,14 +248,14 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
         assert inner.body == package("inner")
 
 
-@bases(*releases.ALL[2:])
-def test_a_rolling_upgrade_replicates_writes_and_revocations(base: Path, tmp_path: Path) -> None:
-    _upgrade(tmp_path, base, ROOT)
+@releases.previous
+def test_a_rolling_upgrade_replicates_writes_and_revocations(release: str, tmp_path: Path) -> None:
+    _upgrade(tmp_path, releases.check_out(release), ROOT)
 
 
-@bases(*releases.ALL[3:])
-def test_a_rolling_upgrade_can_increment_every_format_version(base: Path, tmp_path: Path) -> None:
-    _upgrade(tmp_path, base, raise_numbers(tmp_path / "tomorrow"))
+@releases.previous
+def test_a_rolling_upgrade_can_increment_every_format_version(release: str, tmp_path: Path) -> None:
+    _upgrade(tmp_path, releases.check_out(release), raise_numbers(tmp_path / "tomorrow"))
 
 
 def _upgrade(tmp_path: Path, before: Path, after: Path) -> None:

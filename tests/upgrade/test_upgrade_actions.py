@@ -9,7 +9,7 @@ from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.rolling import upgrade
+from tests.upgrade.rolling import upgrade, upgrade_stopped
 from tests.upgrade.saved_stores import FORMATS, unpack
 from tests.upgrade.write import ARCHIVES, SECRET
 
@@ -34,7 +34,7 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"})
     try:
         findings, actions = report(node)
-        assert findings["schema"]["said"].startswith(MIGRATED)
+        assert findings["schema"]["message"].startswith(MIGRATED)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
         version = number.partition("-")[2]
         recorded = version if version in RECORDED_VERSIONS else ""
@@ -43,37 +43,45 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
         assert node.stop() == 0
 
 
-def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
-    old = releases.check_out(releases.V0_3_0)
+@releases.previous
+def test_a_rolling_upgrade_reports_the_migration(tmp_path, release):
+    old = releases.check_out(release)
     members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2", HEXHUB_README_PICTURES="false")
     try:
         members.wait_until_healthy()
         first, last = members
-        client = "client add portal --redirect-uri https://portal.example/back --scope api:read"
-        first.command(*client.split())
         upgrade(first, members)
-        waiting = f"to schema {schema.number} waits for hub2; until then, a member can be downgraded to 0.3.0"
+        waiting = f"to schema {schema.number} waits for hub2; until then, a member can be downgraded to {releases.PREVIOUS_VERSION}"
         assert waiting in first.command("cluster", "status")
         findings, actions = report(first)
-        assert waiting in findings["schema"]["said"]
-        assert actions == ["mixed_versions", "unknown_creators"]
+        assert waiting in findings["schema"]["message"]
+        assert actions == ["mixed_versions"]
 
         last.root = ROOT  # only the CLI
-        findings, _ = report(last)
-        assert findings["schema"]["level"] == findings["upgrade"]["level"] == "note"
-        assert "did not complete: names, packages" in findings["upgrade"]["said"]
+        assert report(last)[0]["schema"]["level"] == "note"
 
         upgrade(last, members)
         until(lambda: MIGRATED in first.try_command("cluster", "status").text, "the migration")
+        first.root = old  # only the CLI
+        assert "has a quorum" in first.command("cluster", "status")
+        assert report(first)[0]["versions"]["level"] == "ok"
+    finally:
+        members.stop()
+
+
+def test_an_action_is_reported_until_its_command_has_run(tmp_path):
+    old = releases.check_out(releases.V0_3_0)
+    members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2", HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        first, _ = members
+        client = "client add portal --redirect-uri https://portal.example/back --scope api:read"
+        first.command(*client.split())
+        upgrade_stopped(members)
         assert report(first)[1] == ["unknown_creators"]
         command = report(first)[0]["grants"]["fix"].partition(": hexhub ")[2]
         first.command(*command.split())
         findings, actions = report(first)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
-
-        for release in releases.ALL[releases.ALL.index(releases.V0_4_0) :]:
-            first.root = releases.check_out(release)  # only the CLI
-            assert "has a quorum" in first.command("cluster", "status")
-            assert report(first)[0]["versions"]["level"] == "ok"
     finally:
         members.stop()

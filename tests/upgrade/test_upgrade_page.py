@@ -40,7 +40,7 @@ def run_block(block, node, release, folder):
 
 
 @pytest.mark.parametrize("count", [1, 3])
-@releases.previous_and(releases.V0_4_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_the_documented_upgrade_and_rollback_succeed(tmp_path, count, release):
     backup, install, wait, status, doctor = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
     old = releases.check_out(release)

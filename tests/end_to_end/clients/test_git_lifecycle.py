@@ -76,9 +76,8 @@ def test_commits_survive_an_outage_a_restore_and_an_import(tmp_path):
         assert clone(imported, other_key, tmp_path / "after-import") == expected
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_2_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
-    serves_git = not releases.is_before(release, releases.V0_3_0)
     root = releases.check_out(release)
     cluster = members.start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **SETTINGS)
     try:
@@ -87,14 +86,11 @@ def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
         key = create_account(old)
         upgrade(new, cluster)
         old.must_publish(OLD, key, "acme")
-        if not serves_git:
-            assert old.request("GET", REFS, key=key).status == 404
-        else:
-            assert clone(old, key, tmp_path / "older") == [commit(OLD)]
+        assert clone(old, key, tmp_path / "older") == [commit(OLD)]
         assert clone(new, key, tmp_path / "clone") == [commit(OLD)]
 
         for writer, count in ((old, int(serves_git)), (new, 1)):
-            remote = writer if serves_git else new  # each member has its own URL
+            remote = writer  # each member has its own URL
             lock = manifest(remote.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
             assert writer.request("PUT", f"{PROJECT}/lock", key=key, body=lock).status < 300
             for reader in cluster:

@@ -249,7 +249,7 @@ def restore_on_the_same_bucket(drill, folder):
     drill.nodes.remove(copy)
 
 
-@releases.previous_and(releases.V0_1_0, releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_no_object_is_lost_and_no_client_sees_a_false_404_or_401(drill, tmp_path):
     rolling_upgrade(drill)
     leave_and_rejoin(drill)

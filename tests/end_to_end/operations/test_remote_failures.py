@@ -11,7 +11,7 @@ from tests.support import members
 from tests.support.node import ROOT, run
 from tests.support.polling import until
 from tests.upgrade import releases
-from tests.upgrade.rolling import upgrade, wait_for_migration
+from tests.upgrade.rolling import upgrade, upgrade_stopped
 
 pytestmark = pytest.mark.subject("upgrade", "cluster", "operations")
 
@@ -110,7 +110,7 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     assert "was lost: node hub2" in site(f"job attach {job['id']}", 6)
 
 
-@releases.previous_and(releases.V0_5_0, releases.V0_6_0)
+@releases.previous
 def test_members_of_the_previous_release_receive_and_forward_commands(start_site, release):
     site = start_site(2, root=releases.check_out(release))
     new, old = site.cluster
@@ -132,9 +132,8 @@ def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_
     site = start_site(2, root=releases.check_out(release))
     new, old = site.cluster
     site.key = old.create_key("root", "api", "repositories", "hub")
-    upgrade(new, site.cluster)
     assert "has no administration API" in site(f"login {old.url}", 6)
-    assert "hub2 runs" in site(f"login {new.url}", 5)
+    upgrade_stopped(site.cluster)
     for name, node in (("aaa", old), ("bbb", new), ("ccc", site.balancer)):
         body = json.dumps({"reserved_names": [name]}).encode()
         headers = {"Content-Type": "application/json"}
@@ -143,9 +142,7 @@ def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_
         )
         assert len(applied.json()["changes"]) == 1
         assert "disk_free" in node.request("GET", "/api/cluster/status", key=site.key).json()
-        assert node.request("GET", "/api/admin/users", key=site.key).status in (403, 404)
-    upgrade(old, site.cluster)
-    wait_for_migration(site.cluster)
+        assert node.request("GET", "/api/admin/users", key=site.key).status == 403
     assert "requires a hub administrator" in site("user list", 4)
     site.key = new.create_key("root", "admin", name="admin")
     assert "root" in site("user list --node hub2")
