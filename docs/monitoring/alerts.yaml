@@ -223,7 +223,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} reports members with different settings: run hexhub doctor"}
       - alert: HexHubNodeInactive
-        expr: hexhub_node_state{job="hexhub", state=~"unjoined|copy|superseded"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
+        expr: hexhub_node_state{job="hexhub", state=~"unjoined|copy|superseded|unmigrated"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is not part of the live hub ({{ $labels.state }}): run hexhub cluster status"}

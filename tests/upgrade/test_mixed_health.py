@@ -79,7 +79,7 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
         code, current, _ = doctor(old)
         assert code == 1
         assert {about for about, _ in current ^ found} <= {"upgrade"}
-        _, own, others = doctor(new)
+        _, own, _ = doctor(new)
         assert {about for about, level in own if level == "bad"} == {
             "set-up",
             "task hub_config_file",

@@ -89,15 +89,14 @@ def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
         assert clone(old, key, tmp_path / "older") == [commit(OLD)]
         assert clone(new, key, tmp_path / "clone") == [commit(OLD)]
 
-        for writer, count in ((old, int(serves_git)), (new, 1)):
-            remote = writer  # each member has its own URL
-            lock = manifest(remote.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
+        for writer in (old, new):  # each member has its own URL
+            lock = manifest(writer.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
             assert writer.request("PUT", f"{PROJECT}/lock", key=key, body=lock).status < 300
             for reader in cluster:
                 assert reader.request("GET", PROJECT, key=key).status == 200
                 assert reader.request("GET", f"{PROJECT}/sbom", key=key).status == 200
             sbom = new.request("GET", f"{PROJECT}/sbom", key=key).json()
-            assert sum("pkg:hex/" in each["purl"] for each in sbom["components"]) == count
+            assert sum("pkg:hex/" in each["purl"] for each in sbom["components"]) == 1
 
         old.command("key", "revoke", "test", "--user", "mara")
         assert new.request("GET", REFS, key=key).status == 401
