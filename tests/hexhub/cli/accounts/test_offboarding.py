@@ -141,7 +141,7 @@ async def test_doctor_lists_remaining_grants_until_the_printed_commands_are_run(
     findings = await review(node)
     assert len(findings) == 4
     for finding in reversed(findings):
-        assert "vera is no longer a member" in finding["said"]
+        assert "vera is no longer a member" in finding["message"]
         command = finding["fix"].partition(": hexhub ")[2]
         assert command in removed.err or "invitation" in command
         words = shlex.split(command)
@@ -413,6 +413,6 @@ async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way
 @private_and_public
 async def test_doctor_lists_the_public_packages_that_inherit_rules(node, core):
     await operate(node, publishing_rules.change, "acme", "", {"approvals": 1})
-    notes = [each["said"] for each in await review(node, "packages")]
+    notes = [each["message"] for each in await review(node, "packages")]
     expected = "since 0.5.0, the publishing rules of acme (approvals) also apply to its public packages: hexpm/core"
     assert notes == ([expected] if core.is_public else [])

@@ -230,7 +230,7 @@ async def test_backfill_reports_keys_that_may_have_administered_through_a_token(
     less = await key_backfill.backfill_history(hub.hub.store, hub.hub.now)
     assert {key.name for key in less} == {"chief", "publishes"}
     found = json.loads((await node("doctor", "--json")).out)["findings"]
-    assert sum("possibly through an access token" in each["said"] for each in found) == 2
+    assert sum("possibly through an access token" in each["message"] for each in found) == 2
 
 
 async def test_backfill_ignores_old_administrative_use(node: Node) -> None:
