@@ -1,6 +1,6 @@
 """Finds the packages in use that stay behind the upstream's lists, although those lists arrive.
 
-Only the member that refreshes packages finds any. An outage has its own finding, and restarts the time.
+Each member finds those that it has tried to update. An outage has its own finding, and restarts the time.
 """
 
 from __future__ import annotations

@@ -1,14 +1,25 @@
 """A package's past failures delay no change, and a package that stays behind is reported."""
 
 import json
+from contextlib import AsyncExitStack
 
 import pytest
 
 from hexhub.mirror.registry.package_refresher import PackageRefresher
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.complete.fills import configure
-from tests.hexhub.mirror.read_ahead.walks import NEW, adjust, follow, mirror_of, release, request
+from tests.hexhub.mirror.read_ahead.walks import (
+    NEW,
+    adjust,
+    follow,
+    install,
+    mirror_of,
+    release,
+    request,
+)
 from tests.hexhub.mirror.release_checks import add_rules
+from tests.hexhub.monitoring.findings.monitors import monitored
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
 
@@ -117,3 +128,23 @@ async def test_a_retirement_that_the_lists_omit_is_no_lag(world, node):
     world.upstream.retire("web", "1.0.0")
     await wait(world, node, 90)
     assert await findings(node) == []
+
+
+@pytest.mark.parametrize("path", [ENTRY, NEW])
+async def test_every_member_of_a_cluster_names_a_lagging_package(world, path):
+    nodes = [await world.start_member(name) for name in "abc"]
+    for node in nodes:
+        adjust(node, retry_attempts=0)
+        await install(node, "web-1.0.0")
+    world.upstream.statuses[path] = 403
+    await release(world, *nodes)
+    for _ in range(4):
+        await follow(world, *nodes, minutes=5)
+    hubs = [node.hub.hub for node in nodes]
+    async with AsyncExitStack() as stack:
+        for hub in hubs:
+            await stack.enter_async_context(monitored(hub))
+        await eventually(lambda: all(len(hub.findings.received()) == 2 for hub in hubs))
+        for node in nodes:
+            assert "web has been behind" in (await node("doctor", "--json")).out
+            assert "web has been behind" in " ".join((await node("status")).out.split())

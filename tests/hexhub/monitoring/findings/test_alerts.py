@@ -13,12 +13,12 @@ from hexhub.health.service_state import ServiceState
 from hexhub.monitoring.findings import conditions
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.node.background import problem_alerts
-from hexhub.node.background.health_monitor import HealthMonitor
 from hexhub.runtime.task_runner import TaskStatus
 from hexhub.schema import Delivery, Mail
 from hexhub.services.integrity.storage_integrity import StorageIntegrity
 from hexhub.services.mail.text import render_email
 from tests.hexhub.mirror.release_checks import add_rules, open_world
+from tests.hexhub.monitoring.findings.monitors import monitored
 from tests.hexhub.packages import package
 from tests.support.polling import eventually
 
@@ -116,10 +116,6 @@ async def world(tmp_path):
         for name in ("oak", "elm", "ash"):
             world.upstream.publish(name, "1.0.0")
         yield world
-
-
-def monitored(hub):
-    return hub.tasks.running([HealthMonitor(hub).task(), hub.checks.task()])
 
 
 async def wait_for(client, expected):

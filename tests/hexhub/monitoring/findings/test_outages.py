@@ -11,10 +11,10 @@ from hexhub.actions.cluster_membership.cluster_members import set_drained, trans
 from hexhub.derived.node_state import Evidence, NodeState
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.node.background import outage_alerts, problem_alerts
-from hexhub.node.background.health_monitor import HealthMonitor
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.mirror.release_checks import open_world
+from tests.hexhub.monitoring.findings.monitors import monitored
 from tests.hexhub.node.unequal_members import three_members
 from tests.hexhub.services.mail.servers import mail_server
 from tests.hexhub.storage.maintenance import metric, publish
@@ -206,10 +206,6 @@ async def test_the_overview_shows_only_public_causes_once_sessions_are_unverifia
         public = (await node.hub.nobody.get("/api/cluster/status")).value
     assert (pages[0], pages[0][0], public["can_download"]) == (pages[1], 503, False)
     assert public["download_reason"] in pages[0][1]
-
-
-def monitored(hub):
-    return hub.tasks.running([HealthMonitor(hub).task(), hub.checks.task()])
 
 
 @pytest.mark.release
