@@ -95,7 +95,7 @@ async def test_many_gaps_are_resent_as_ranges(world, node, offline, monkeypatch)
     await export(world, node, "first.tar", "--format", "4")
     await output(offline, "import", "first.tar")
     for number in (0, 1, 2, 6, 7):
-        await output(offline, "evict", f"fir{number}")
+        await output(offline, "evict", "--yes", f"fir{number}")
     assert (await close_gap(world, node, offline)).endswith("--resend fir0..fir2,fir6..fir7")
     assert len(await offered(offline)) == len(RELEASES) + 8
 
@@ -126,7 +126,7 @@ async def test_a_lost_list_of_installers_is_resent(world, with_installer, offlin
         assert (await offline("mirror", "import", media)).code == 1
     else:
         await output(offline, "import", "first.tar")
-        await output(offline, "evict", "--path", "installs/hex.csv")
+        await output(offline, "evict", "--yes", "--path", "installs/hex.csv")
     await close_gap(world, with_installer, offline)
     assert (await request(offline, "/installs/hex.csv")).status == 200
 
@@ -141,7 +141,7 @@ async def test_a_tarball_above_the_in_memory_limit_is_imported(world, node, offl
 
 async def test_a_disconnected_hub_names_its_missing_files(world, node):
     node = await world.start("hub", hexhub_offline="true")
-    await output(node, "evict", "--path", "tarballs/elm-1.0.0.tar")
+    await output(node, "evict", "--yes", "--path", "tarballs/elm-1.0.0.tar")
     await follow(world, node)
     assert "tarballs/elm-1.0.0.tar" in (await node("mirror", "complete", "exceptions")).out
 
