@@ -44,9 +44,15 @@ class Fetched:
         return cls(body, len(body), sha256(body), etag, content_type, info)
 
     @classmethod
-    def large(cls, spooled: Spooled, etag: str | None, info: ResponseInfo = NO_INFO) -> Fetched:
+    def large(
+        cls,
+        spooled: Spooled,
+        etag: str | None,
+        content_type: str | None = None,
+        info: ResponseInfo = NO_INFO,
+    ) -> Fetched:
         """Wrap a spooled response body."""
-        return cls(spooled, spooled.size, spooled.checksum, etag, info=info)
+        return cls(spooled, spooled.size, spooled.checksum, etag, content_type, info)
 
     def read(self) -> bytes:
         """Return the whole body. Blocks on disk IO if the body is spooled."""
@@ -72,7 +78,7 @@ async def receive(
     if is_small(len(first)):
         return Fetched.small(bytes(first), etag, response.content_type, info)
     body = spool.take(_pieces(response, bytes(first), count), size_max)
-    return Fetched.large(await stack.enter_async_context(body), etag, info)
+    return Fetched.large(await stack.enter_async_context(body), etag, response.content_type, info)
 
 
 async def _pieces(

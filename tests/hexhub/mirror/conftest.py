@@ -10,11 +10,12 @@ import pytest
 from hexhub.storage import spool
 
 TINY = 64
+NOT_REPEATED = {"release", "long", "in_memory"}
 
 
 def pytest_generate_tests(metafunc):
-    tiers = {each.name for each in metafunc.definition.iter_markers()}
-    if inspect.iscoroutinefunction(metafunc.function) and tiers.isdisjoint({"release", "long"}):
+    marks = {each.name for each in metafunc.definition.iter_markers()}
+    if inspect.iscoroutinefunction(metafunc.function) and marks.isdisjoint(NOT_REPEATED):
         usual = pytest.param(None, id=pytest.HIDDEN_PARAM)
         tiny = pytest.param(TINY, id="spooled", marks=pytest.mark.extended)
         metafunc.parametrize("in_memory_max", [usual, tiny], indirect=True)

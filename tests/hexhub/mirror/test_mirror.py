@@ -134,6 +134,7 @@ async def test_a_thousand_clients_that_miss_the_same_tarball_cause_one_request(p
     assert pair.between.requests[TARBALL] == 1
 
 
+@pytest.mark.in_memory
 async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,6 +160,7 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     await eventually(lambda: mirrored.storer.writer.pending == 0)
 
 
+@pytest.mark.in_memory
 async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pair) -> None:
     hub = pair.hub.hub
     body = await pair.publish("pine", "1.0.0")
@@ -170,6 +172,7 @@ async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pa
     assert await (await hub.storage.open(row.checksum)).read() == body
 
 
+@pytest.mark.in_memory
 async def test_a_shutdown_does_not_wait_for_a_hanging_disk(pair: Pair, monkeypatch) -> None:
     hub = pair.hub.hub
     await pair.publish("pine", "1.0.0")

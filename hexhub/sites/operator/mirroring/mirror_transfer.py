@@ -133,7 +133,7 @@ async def import_file(
         size_max = (await mirror.imports.policy_of(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
-            fetched = Fetched.large(spooled, etag, ResponseInfo(over_tls=trust_tls))
+            fetched = Fetched.large(spooled, etag, info=ResponseInfo(over_tls=trust_tls))
             result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
