@@ -23,9 +23,8 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, CacheResult
 from hexhub.mirror.cache.usage import Usage
-from hexhub.mirror.client.response_body import Fetched
+from hexhub.mirror.client.response_body import PIECE, Fetched
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
-from hexhub.mirror.signatures import verification
 from hexhub.schema import CachedFile
 
 LIST = "builds.txt"
@@ -216,7 +215,7 @@ def _is_complete_archive(path: str, fetched: Fetched) -> bool:
             return zipfile.is_zipfile(file)  # the directory is at the end of the file
         try:
             with gzip.GzipFile(fileobj=file) as archive:
-                while archive.read(verification.PIECE):
+                while archive.read(PIECE):
                     if archive.tell() > UNPACKED_SIZE_MAX:
                         return False
                 return archive.tell() > 0
