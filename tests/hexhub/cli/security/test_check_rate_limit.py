@@ -17,8 +17,8 @@ async def test_check_waits_for_the_rate_limit(tmp_path, monkeypatch, is_reset):
     delays, requested_delay_s = [], http_client.requested_delay_s
     (lock := tmp_path / "mix.lock").write_bytes(mix_lock({}))
     monkeypatch.setattr(http_client, "requested_delay_s", wait_on_the_hubs_clock)
-    async with operated(tmp_path, rate_limits="ip=1") as node:
-        monkeypatch.setattr(node.hub.hub.limits, "_exempt", lambda address: False)  # loopback
+    # Behind a proxy, local requests are not exempt.
+    async with operated(tmp_path, rate_limits="ip=1", behind_proxy="127.0.0.1") as node:
         node.hub.clock.stop()
         for _ in range(2):
             done = await node(
