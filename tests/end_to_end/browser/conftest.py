@@ -52,6 +52,7 @@ def hub(tmp_path_factory: pytest.TempPathFactory) -> Iterator[content.Filled]:
         "UPSTREAM_ENABLED": "true",
         "OFFLINE": "true",  # the mirror's pages exist, but nothing is requested from the upstream
         "HEXHUB_BACKUP_DIR": str(folder / "backups"),
+        "HEXHUB_BACKUP_PASSPHRASE": "a passphrase for backups",
     }
     running = RunningNode(folder, settings)
     try:

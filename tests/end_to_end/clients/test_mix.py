@@ -273,6 +273,8 @@ def test_republishing_requires_the_replace_flag(
 ) -> None:
     project = write_project(tmp_path, "umbel", "1.0.0")
     bench.publisher.run(project, "hex.publish", "package", "--yes")
+    assert "Package published" in bench.publisher.run(project, "hex.publish", "package", "--yes")
+    (project / "lib" / "changed.ex").write_text("# changed\n")
     again = bench.publisher.try_run(project, "hex.publish", "package", "--yes")
     assert again.code == 1
     assert "must include the --replace flag to update an existing release" in again.text

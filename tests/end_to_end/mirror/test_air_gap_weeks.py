@@ -59,7 +59,7 @@ def test_clients_work_after_an_eviction_and_after_the_cutoff(tmp_path):
         for project in projects:
             assert project.install({"lib9": "~> 1.0"})["lib9"] == version
 
-        run(inside, "mirror evict lib9")
+        run(inside, "mirror evict lib9 --yes")
         upstream.end_rsa_signature()
         version = pass_week()
         run(outside, "mirror export week-02.tar --since week-01.tar.index")

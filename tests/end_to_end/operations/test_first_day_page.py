@@ -31,6 +31,8 @@ def test_first_day_ends_with_a_private_repository_and_a_backup(tmp_path):
     assert (len(settings), len(commands)) == (4, 9)
     # `doctor` resolves the host of the public URL, so the test uses one on this machine.
     local = {"HEXHUB_URL": "https://localhost", "HEXHUB_BACKUP_DIR": str(backups)}
+    (passphrase := tmp_path / "passphrase").write_text("a passphrase for backups\n")
+    local["HEXHUB_BACKUP_PASSPHRASE_FILE"] = str(passphrase)
     node = RunningNode(tmp_path, settings | local)
     try:
         printed = {" ".join(command[:2]): node.command(*command) for command in commands}

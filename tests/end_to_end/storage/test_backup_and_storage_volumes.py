@@ -75,7 +75,8 @@ def test_the_mirror_leaves_room_and_a_full_storage_volume_can_be_swept(tmp_path,
 
 
 def test_lowering_the_retention_frees_a_full_backup_volume(tmp_path, stack, volume):
-    node, _ = start(stack, tmp_path, HEXHUB_BACKUP_DIR=str(volume))
+    settings = {"HEXHUB_BACKUP_DIR": str(volume), "HEXHUB_BACKUP_PASSPHRASE": "a long passphrase"}
+    node, _ = start(stack, tmp_path, **settings)
     for _ in range(3):
         node.operator("POST", "/backups")
         time.sleep(1)  # file names have a resolution of one second
