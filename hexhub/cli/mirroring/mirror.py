@@ -654,7 +654,7 @@ def mirror_evict(
     obstacle = None
     if not (removed or yes):
         status = options.request("GET", "/mirror/stats", query=query)["upstream"]
-        obstacle = describe_obstacle(status["offline"], status.get("paused"), status["circuit"])
+        obstacle = describe_obstacle(status["offline"], status.get("paused"), status["last_error"])
     if obstacle and not dry_run:
         preview = options.request(
             "POST", "/mirror/evict", query=query, body=body | {"dry_run": True}

@@ -206,7 +206,8 @@ async def evict(call: Call) -> StreamResponse:
 
 def _find_obstacle(mirror: Mirror) -> str | None:
     settings = mirror.upstream.settings
-    return describe_obstacle(settings.offline, settings.paused, mirror.upstream.circuit.state)
+    last_error = mirror.upstream.circuit.last_error or mirror.releases.last_error
+    return describe_obstacle(settings.offline, settings.paused, last_error)
 
 
 def _confirm_eviction(call: Call, mirror: Mirror, what: str) -> None:

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from hexhub.cli.framework import deleting
-from hexhub.mirror.client.circuit import Circuit
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import serving
 from tests.hexhub.mirrors import mirroring
@@ -36,12 +35,12 @@ def adjust(node, **settings):
     client.adjust(replace(client.settings, **settings))
 
 
-@pytest.fixture(params=["offline", "paused", "unavailable"])
-def obstacle(request, node, monkeypatch):
-    if request.param == "unavailable":
-        monkeypatch.setattr(Circuit, "state", "open")
-    else:
-        adjust(node, offline=True, paused=request.param == "paused")
+@pytest.fixture(params=["offline", "paused", "open", "failed"])
+def obstacle(request, node):
+    if request.param in ("open", "failed"):  # one failure leaves the circuit closed
+        getattr(node.hub.hub.mirror.upstream.circuit, request.param)("status 503")
+        return "is unavailable, so nothing will be fetched again"
+    adjust(node, offline=True, paused=request.param == "paused")
     return f"is {request.param}, so nothing will be fetched again"
 
 
