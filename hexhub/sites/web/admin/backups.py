@@ -71,7 +71,7 @@ async def show(call: Call) -> StreamResponse:
         files=files[::-1][: LISTED_MAX if schedule and schedule.incremental else None],
         total=len(files),
         tables_only=isinstance(schedule, DirectorySchedule) and schedule.tables_only,
-        location=location,
+        ownership=location,
         outcomes=outcomes,
         latest=latest,
         failed_verifications=failures,
