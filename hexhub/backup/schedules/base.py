@@ -81,6 +81,8 @@ class Schedule(ABC):
     passphrase: str | None
     is_secret_generated: bool = False
     """Whether the operator may have no copy of the root secret."""
+    needs_rescan: bool = False
+    """Whether the destination lost data, so that the next run must not rely on earlier ones."""
     failures: int = 0
     prune_failures: int = 0
     written_bytes: int = 0
@@ -221,6 +223,7 @@ class Schedule(ABC):
             progress(size)
 
         async with self._attempt(source):
+            rescan, self.needs_rescan = rescan or self.needs_rescan, False
             outcome = await self._create(source, count, rescan)
             self.last_failure = None
             path = f"{self.location}/{MANIFESTS if self.incremental else ''}{outcome.file}"

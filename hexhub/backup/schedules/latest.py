@@ -26,7 +26,10 @@ class LatestBackup:
 
 
 async def list_and_check(schedule: Schedule, node: Node) -> tuple[list[Entry], LatestBackup | None]:
-    """List the destination, and check the latest backup. Raises OSError and Unavailable."""
+    """List the destination, and check the latest backup. Raises OSError and Unavailable.
+
+    After a problem, the next run rescans. Otherwise, it would reference the lost blobs again.
+    """
     with node.store.view() as view:  # first, so that the listing includes the latest file
         found, failures = backups.latest_success(view), backups.failed_verifications(view)
     entries = await schedule.entries()
@@ -38,6 +41,7 @@ async def list_and_check(schedule: Schedule, node: Node) -> tuple[list[Entry], L
     if entry is None:
         if author in _other_members(node):
             return entries, latest
+        schedule.needs_rescan = True
         return entries, replace(
             latest, problem=f"{latest.name} is missing from {schedule.location}"
         )
@@ -49,6 +53,7 @@ async def list_and_check(schedule: Schedule, node: Node) -> tuple[list[Entry], L
         latest = replace(latest, lacks_secret=schedule.is_secret_generated and not has_secret)
     except (InvalidBackup, NotFound) as error:
         damage = str(error)
+    schedule.needs_rescan |= bool(damage)
     return entries, replace(latest, problem=damage and f"{latest.name} is damaged: {damage}")
 
 

@@ -39,6 +39,10 @@ async def newest(site):
     return site.folder / (await site.schedule.entries())[-1].path
 
 
+async def test_the_theme_form_returns_to_the_page(site):
+    assert 'name="back" value="/admin/backups"' in await page(site)
+
+
 async def test_an_emptied_destination_is_a_problem(site):
     name = (await newest(site)).name
     shutil.rmtree(site.folder)
@@ -62,6 +66,23 @@ async def test_an_earlier_backup_does_not_hide_the_loss_of_the_latest(site, dama
 async def test_manifests_without_their_blobs_are_a_problem(site):
     shutil.rmtree(site.folder / "blobs")
     assert "table data is missing" in (await problems(site))[0]
+
+
+@pytest.mark.parametrize("site", ["incremental"], indirect=True)
+async def test_the_run_after_a_problem_relies_on_no_earlier_one(site, monkeypatch):
+    rescans, create = [], site.schedule._create
+
+    async def record(source, progress, rescan):
+        rescans.append(rescan)
+        return await create(source, progress, rescan)
+
+    monkeypatch.setattr(site.schedule, "_create", record)
+    shutil.rmtree(site.folder / "blobs")
+    assert await problems(site)
+    for _ in range(2):
+        await site.back_up(seconds=1)
+    assert rescans == [True, False]
+    assert (await site.offline("verify")).code == 0
 
 
 class Progress:
