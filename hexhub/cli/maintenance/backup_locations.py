@@ -55,13 +55,22 @@ class Selection:
     include_incomplete: bool
     absent: catalog.Entry | None = None
     """The backup that `open` would have selected, if the directory had its intact manifest."""
+    newer_tables: catalog.Entry | None = None
+    """The newest archive, if `open` skipped it because its objects did not fit."""
 
     def require_newest(self) -> None:
-        """Raise Failed for an incomplete copy. Call it last, so that it never blocks a restore."""
+        """Raise Failed if newer data exists. Call it last, so that it never blocks a restore."""
         if self.absent:
             raise Failed(
                 f"{self.location} lacks its newest backup, {self.absent.path}, so an earlier one "
                 "was used: copy the whole directory again, or select a backup with --at",
+                ExitCode.PARTIAL,
+            )
+        if self.newer_tables:
+            raise Failed(
+                f"{self.newer_tables.name} is newer, but has only the tables, so an earlier backup "
+                "was used, which lacks the later releases. If the hub's storage is intact, select "
+                "the newer one with --include-incomplete. Otherwise, accept the earlier one with --at",
                 ExitCode.PARTIAL,
             )
 
@@ -123,12 +132,8 @@ class Selection:
                 "Add --include-incomplete to use the newest one.",
                 err=True,
             )
-            if entries[-1].tables_only:
-                click.echo(
-                    f"note: {entries[-1].name} lacks only the objects. If the storage is intact, "
-                    "restore that one, or the newer releases are lost",
-                    err=True,
-                )
+            if self.at is None and entries[-1].tables_only:
+                self.newer_tables = entries[-1]
         archives = [each for each in entries if each.complete and not each.is_incremental]
         if archives and entry.is_incremental and not entry.complete:
             click.echo(f"note: {archives[-1].name} may have the missing objects", err=True)

@@ -59,8 +59,10 @@ async def test_the_tables_are_saved_if_the_objects_do_not_fit(site, monkeypatch,
     assert [(each.complete, each.tables_only) for each in entries[2:]] == [(False, True)] * 2
 
     restored = await site.offline("restore", "--json")
-    assert (restored.code, printed_json(restored)["file"].endswith(whole[-1])) == (0, True)
-    assert f"{entries[-1].name} lacks only the objects" in restored.err
+    assert (restored.code, printed_json(restored)["file"].endswith(whole[-1])) == (10, True)
+    assert f"{entries[-1].name} is newer, but has only the tables" in restored.err
+    assert (await site.offline("verify", "--include-incomplete")).code == 0
+    assert (await site.offline("verify", "--at", entries[1].at.isoformat())).code == 0
 
     site.limit_volume(monkeypatch, 1 << 30)
     await site.back_up(seconds=1)
