@@ -62,7 +62,8 @@ def build(launch: Launch, config: Config, given: str | None, *, joins: bool, sta
         settings |= _proxy_settings(config, machines)
     _check_ports(config, node.local.running, own, settings.get("host", config.host), address)
     secret = _find_generated_secret(config)
-    shared = {"secret_key_base_file": str(shared_secret_file())} if secret else {}
+    moved = {"secret_key_base_file": str(shared_secret_file()), "secret_is_generated": "true"}
+    shared = moved if secret else {}
     environment = environment_file.render(launch, config, settings | shared)
     others = [each.peer for each in machines if each.peer != own]
     if joins and starts and data.kind != "member":

@@ -83,6 +83,11 @@ def test_the_install_plan_derives_the_cluster_settings(build, listed, environmen
     assert {name: settings.get(name) for name in expected} == expected
 
 
+def test_a_shared_secret_remains_known_as_generated(build):
+    assert "HEXHUB_SECRET_IS_GENERATED=true\n" in build().environment
+    assert "IS_GENERATED" not in build(environment=SECRET).environment
+
+
 def test_a_copy_from_a_ring_gets_this_machines_values(build):
     retained = f"# A comment\n{SECRET}HOST=unrelated\n"
     ring = f" NODE_NAME = b\nHEXHUB_HOST=10.0.0.2\nCLUSTER_NODES={LIST}\nCLUSTER_JOIN=a@one"
