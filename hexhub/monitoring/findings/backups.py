@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -16,6 +17,14 @@ NOT_SCHEDULED = Finding(
     "not scheduled on this node",
     "set HEXHUB_BACKUP_DIR on every member (docs/operations/backup.md)",
 )
+NEEDS_PASSPHRASE = Finding(
+    "backup content",
+    "bad",
+    "backups lack the generated root secret, so they cannot restore this hub if it is lost",
+    "set HEXHUB_BACKUP_PASSPHRASE_FILE on every voter, store a copy outside the hub, and run "
+    "`hexhub backup run`",
+    "backup_passphrase",
+)
 
 
 def report_unreadable(reason: str) -> Finding:
@@ -27,16 +36,10 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
     """Report a foreign destination, and backups that failed, are overdue or cannot be restored."""
     latest, backup = status["latest_result"] or {}, status.get("latest_backup") or {}
     if status.get("needs_passphrase"):
-        yield Finding(
-            "backup content",
-            "bad",
-            "backups lack the generated root secret, so they cannot restore this hub if it is lost",
-            "set HEXHUB_BACKUP_PASSPHRASE_FILE on every voter, store a copy outside the hub, and "
-            "run `hexhub backup run`",
-        )
+        yield NEEDS_PASSPHRASE
     elif backup.get("lacks_secret"):
         message = f"{backup['name']} lacks the generated root secret"
-        yield Finding("backup content", "bad", message, "hexhub backup run")
+        yield replace(NEEDS_PASSPHRASE, message=message, fix="hexhub backup run")
     if problem := status["problem"] or latest.get("error"):
         if backup:
             at = f"{datetime.fromisoformat(backup['at']):%Y-%m-%d %H:%M} UTC"
