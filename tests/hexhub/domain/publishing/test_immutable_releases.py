@@ -109,12 +109,11 @@ async def test_every_interface_changes_the_rule_with_an_audit_record(node, hub, 
     await (browser := Browser(hub)).sign_in("mara", PASSWORD)
     await node("org", "publishing", "acme", "--no-immutable-releases")
     assert not is_immutable(hub)
-    page = await browser.get("/orgs/acme?show=publishing")
+    page = await browser.get("/orgs/acme/publishing")
     assert 'name="immutable_releases"' in page.text
-    form = next(each for each in page.forms() if each.action.endswith("/publishing"))
-    await browser.post(form.action, {**form.fields, "immutable_releases": "true"})
+    await browser.submit(page, "/orgs/acme/publishing", approvals="0", immutable_releases="true")
     assert is_immutable(hub)
-    await mara.put("/api/orgs/acme/publishing", {"immutable_releases": False})
+    await mara.request("PATCH", "/api/orgs/acme/publishing", json={"immutable_releases": False})
     assert not is_immutable(hub)
     records = [row.params for row in rows(hub, s.AuditRecord) if row.action == "publishing.change"]
     assert [each["immutable_releases"] for each in records] == [False, True, False]
