@@ -182,7 +182,7 @@ EXEMPT = {
         package_moves._copy_releases package_moves._update_copies""",
     "a step of the deletions above": "table_lifecycles._delete_alone",
     "writes another table": """advisories.add_statements approvals._stage approvals.approve
-        approvals_results.discard download_history.record package_moves._copy_reservations
+        approvals_results.discard download_history.record
         project_alerts.add_to_digests scim._create_account secret_scans.save_results""",
 }
 
