@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from hexhub import schema as s
 from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.accounts import organizations, permissions, suspension
+from hexhub.domain.accounts.publisher_authority import find_problems
 from hexhub.domain.auth import job_keys, principals
 from hexhub.domain.catalog import owners
 from hexhub.domain.core.actors import Actor
@@ -41,7 +42,7 @@ PUBLISH, STEPS = "publish", 24
 EVENTS = (
     *("suspend", "resume", "block", "sign_in", "add_owner", "remove_owner", "apply") * 3,
     *("transfer", "move", "export", "add", "remove", "join", "leave", "reassign") * 2,
-    *("delete", "revoke", "edit", "first_release"),
+    *("delete", "revoke", "edit", "prune", "first_release"),
 )
 
 
@@ -143,6 +144,9 @@ class World:
 
     def add_owner(self):
         row, name = self.pick(s.Package), self.user().username
+        owners_of = (each.acts_for for each in self.tx.scan(s.Publisher, row.repository, row.name))
+        acting = [each.removeprefix("user:") for each in owners_of if each.startswith("user:")]
+        name = self.random.choice([name, *acting[:1]])  # a former owner rarely returns by chance
         level = self.random.choice(["full", "full", "maintainer"])
         self.do(owners.put, row.repository, row.name, name, level, transfer=False)
         return Event(f"add_owner {row.name} {name} {level}", name)
@@ -251,11 +255,23 @@ class World:
             entry["environment"] = None if entry.get("environment") else "release"
         self.apply_file(file)
 
-    def apply_file(self, file):
+    def prune(self):
+        """Delete the entries of the stopped publishers. Earlier files still have them."""
+        self.export()
+        self.apply_file(self.files[-1])
+        rows = self.tx.scan(s.Publisher)
+        stopped = {row.about for row in rows if any(find_problems(self.tx, row, self.now))}
+        file = copy.deepcopy(self.files[-1])
+        for part in (file, *file["organizations"].values()):
+            for jobs in part["publishers"].values():
+                jobs[:] = [each for each in jobs if each["claims"]["repository"] not in stopped]
+        self.apply_file(file, prune=True)
+
+    def apply_file(self, file, *, prune=False):
         wanted = hub_config.collect_items([config_items.to_hub_file(file)], self.now)
         self.now += timedelta(milliseconds=1)
         box = WebhookCipher(self.hub)
-        hub_config.apply(self.tx, self.origin(), wanted, box, self.now, prune=False)
+        hub_config.apply(self.tx, self.origin(), wanted, box, self.now, prune=prune)
         return wanted
 
     # Jobs
