@@ -379,7 +379,8 @@ OTHER_COMMANDS = {
         mirror export, mirror import, mirror source remove, mirror source evict, network block,
         network unlimit, network forget, package export, package public, publish, verify, mirror set, mirror unset""",
     "takes a generated ID": """client remove, webhook test, webhook log, webhook resend, webhook switch,
-        webhook secret, webhook remove, job attach, job stop, publisher remove""",
+        webhook secret, webhook remove, job attach, job stop, publisher remove,
+        publisher reassign, publisher revoke""",
     "names a cluster member": """cluster join, cluster remove, cluster promote, cluster demote,
         cluster transfer, cluster recover""",
 }
@@ -407,6 +408,8 @@ OTHER_ROUTES = {
         "POST /clients/{client}/remove",
         "DELETE /hooks/{id}",
         "DELETE /publishers/{repository}/{package}/{id}",
+        "POST /publishers/{repository}/{package}/{id}/reassign",
+        "DELETE /publishers/{repository}/{package}/{id}/grants/{organization}",
         "POST /sources/remove",
         "POST /sources/evict",
         "POST /networks/forget",

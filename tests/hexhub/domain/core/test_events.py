@@ -108,6 +108,7 @@ NOT_CHANGES = {
     "publisher_authority.transfer": "its caller records the transfer",
     "removed_publishers.record": "a part of a change",
     "removed_publishers.record_edit": "a part of a change",
+    "removed_publishers.record_if_stopped": "a part of a change",
     "removed_publishers.forget": "a part of a change",
     "problem_alerts.close_alert": "a system event",
     "problem_alerts.open_alert": "a system event",
