@@ -198,6 +198,7 @@ def main() -> None:
     ):
         node.wait_for("/health")
         node.run("user", "create", "bench", "--email", "bench@example.org", "--admin")
+        node.run("package", "public", "allow")
         permissions = ("--permission", "api", "--permission", "hub")
         key = node.run("key", "create", "bench", "--user", "bench", *permissions)
         tables.show(

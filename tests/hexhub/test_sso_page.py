@@ -23,7 +23,7 @@ def test_the_sso_page_has_an_example_for_each_provider():
 def test_the_example_configures_the_provider(tmp_path: Path, name: str):
     secret, file = tmp_path / "oidc", tmp_path / "hexhub.toml"
     secret.write_text("secret\n")
-    assert BLOCKS[name].count("\n") == (6 if name == "Entra ID" else 5)
+    assert BLOCKS[name].count("\n") == {"Entra ID": 5, "Keycloak": 4}.get(name, 5)
     file.write_text(BLOCKS[name].replace("/run/secrets/oidc", str(secret)))
     found = provider_settings(load({}, checkout=tmp_path, file=file))
     assert found is not None

@@ -5,10 +5,8 @@ import json
 import re
 
 import pytest
-from click.testing import CliRunner
 
 from hexhub import __version__
-from hexhub.cli import hexhub
 from hexhub.cli.server import upgrade_preview
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.mirror.operator_tasks import blocked_preview
@@ -18,6 +16,7 @@ from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
+from tests.upgrade.dry_runs import dry_run
 from tests.upgrade.saved_stores import read_files
 
 TARBALLS = {
@@ -71,12 +70,6 @@ def refused(node):
     statuses = {name: node.request("GET", f"/repo/tarballs/{name}.tar").status for name in TARBALLS}
     assert set(statuses.values()) <= {200, 403}
     return {name for name, status in statuses.items() if status == 403}
-
-
-def dry_run(node, *options):
-    result = CliRunner(env=node.environment).invoke(hexhub, ["serve", "--dry-run", *options])
-    assert result.exit_code == 0, result.output
-    return result.stdout
 
 
 def listed(node, key):

@@ -9,8 +9,8 @@ from tests.support.issuer import issuing_beside
 from tests.support.members import start
 from tests.upgrade import releases
 from tests.upgrade.api_requests import send
+from tests.upgrade.dry_runs import dry_run
 from tests.upgrade.rolling import upgrade, wait_for_migration
-from tests.upgrade.test_dry_run import dry_run
 
 WORKING = {
     "own": "own",

@@ -34,10 +34,12 @@ class VersionCheck:
             # A starting node or a refused key also fails the command's request, which reports it.
             if response.status not in (200, 404):
                 return
-            version = response.json()["version"] if response.status == 200 else "before 0.3.0"
+            value = response.json() if response.status == 200 else None
+        # The route is missing before 0.3.0.
+        version = str(value.get("version", "")) if isinstance(value, dict) else ""
         if release_order(version) < release_order(OLDEST_SUPPORTED):
             raise Failed(
-                f"the node runs HexHub {version}, and this CLI ({__version__}) needs "
+                f"the node runs HexHub {version or 'of an unknown version'}, and this CLI ({__version__}) needs "
                 f"{OLDEST_SUPPORTED} or later: upgrade the node, or use the CLI of its own version",
                 ExitCode.UNAVAILABLE,
             )

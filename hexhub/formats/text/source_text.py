@@ -51,8 +51,10 @@ def read(data: bytes, *, part: bool = False) -> Text | None:
         return Text(text, "UTF-8", "utf-8")
     if _NO_TEXT.search(data):
         return None
-    if re.search(rb"[\x80-\x9f]", data) and (text := _decoded(data, "cp1252", part)):
-        return Text(text, "Windows-1252", "windows-1252")
+    if text := _decoded(data, "cp1252", part):
+        return Text(
+            text, "Windows-1252" if re.search(rb"[\x80-\x9f]", data) else "Latin-1", "windows-1252"
+        )
     return Text(data.decode("latin-1"), "Latin-1", "iso-8859-1")
 
 

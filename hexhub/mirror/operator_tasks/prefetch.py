@@ -12,6 +12,7 @@ from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
+from hexhub.formats.packages.elixir_applications import APPLICATIONS
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
 from hexhub.mirror.cache.policies import CacheResult
@@ -100,7 +101,7 @@ async def fetch_elixir_docs(mirror: Mirror) -> list[FileResult]:
     # A new release's documentation can follow its builds.
     for version in (await mirror.elixir_docs.listed_versions())[:ELIXIR_VERSIONS_TRIED]:
         archives = await asyncio.gather(
-            *(_fetch_docs(mirror, name, version) for name in elixir_docs.APPLICATIONS)
+            *(_fetch_docs(mirror, name, version) for name in APPLICATIONS)
         )
         if any(each.status != "missing" for each in archives):
             break

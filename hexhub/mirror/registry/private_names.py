@@ -20,6 +20,7 @@ from hexhub.derived.applied_memo import AppliedMemo
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats.packages.elixir_applications import APPLICATIONS
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -28,7 +29,6 @@ from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.hosted_copies import HostedCopies
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.signatures.list_entries import ListEntries
-from hexhub.mirror.toolchains import elixir_docs
 from hexhub.schema import (
     PUBLIC,
     AllowedName,
@@ -49,7 +49,7 @@ ABSENCE_RECHECK = timedelta(seconds=10)
 """Unknown names revalidate the list at most this often."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
-UNLISTED_DOCS = frozenset({*elixir_docs.APPLICATIONS, "hex"})
+UNLISTED_DOCS = frozenset({*APPLICATIONS, "hex"})
 """hex.pm has their documentation, but no package."""
 CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
 """The tables that `package_sources` reads."""

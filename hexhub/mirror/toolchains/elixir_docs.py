@@ -18,7 +18,6 @@ from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.toolchains import builds
 
-APPLICATIONS = ("eex", "elixir", "ex_unit", "iex", "logger", "mix")
 LIST_PATH = f"builds/elixir/{builds.LIST}"
 _NUMBER = "(?:0|[1-9][0-9]{0,3})"
 _STABLE_BUILD = re.compile(rf"^v({_NUMBER}\.{_NUMBER}\.{_NUMBER})(?:-otp-|\s)", re.MULTILINE)

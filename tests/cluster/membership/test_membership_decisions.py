@@ -1,6 +1,5 @@
 """The leader's checks of a membership request, in states that a real cluster rarely reaches."""
 
-import asyncio
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -18,6 +17,8 @@ from cluster.configuration import (
 from cluster.membership import membership, roles
 from cluster.membership.membership import BEHIND_MAX, CHANGE_IN_PROGRESS, VOTERS_CHANGED, Membership
 from cluster.membership.membership_messages import Done, Rejection, Remove, SetRole
+from cluster.membership.versions import Versions
+from cluster.table import Schema
 from cluster.transport.handshake import Hello
 
 CONFIGURATION = Configuration(
@@ -76,15 +77,16 @@ def node(raft, tmp_path):
         join_refusal="",
         report_to=lambda peer: b"",
         join_challenge=bytes,
-        schema_number=2,
-        entry_version=2,
         addresses={"1/b": ("b", 1)},
     )
 
 
 @pytest.fixture
 def versions():
-    return Mock(lock=asyncio.Lock(), enable_replicas=AsyncMock())
+    store = Mock(schema=Schema(3, oldest_live=2), schema_number=2, entry_version=2)
+    versions = Versions(store, lambda: hello("1/a"), AsyncMock())
+    versions.enable_replicas = AsyncMock()
+    return versions
 
 
 @pytest.fixture
@@ -102,8 +104,9 @@ def test_a_node_promises_only_one_peer_and_only_while_it_can_form_a_cluster(lead
     node.raft, node.replica = None, True
     assert isinstance(leader._promise(hello()), Rejection)
     node.replica = False
-    replies = [leader._promise(peer) for peer in (None, hello(), hello("1/other"), hello())]
-    assert [type(reply) for reply in replies] == [Rejection, Done, Rejection, Done]
+    peers = (None, hello("1/old", schema=1), hello(), hello("1/other"), hello())
+    replies = [leader._promise(peer) for peer in peers]
+    assert [type(reply) for reply in replies] == [Rejection, Rejection, Done, Rejection, Done]
 
 
 def test_a_join_needs_a_peer_and_a_cluster(leader, node):

@@ -21,6 +21,7 @@ import pytest
 from tests.deploy.manual import blocks
 from tests.end_to_end.support import hex_clients
 from tests.end_to_end.support.clean import Checkout, Machine, blocks as page_blocks
+from tests.end_to_end.support.first_run import FORM, first_run
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import mix_home, require_mix
 from tests.programs import require
@@ -41,7 +42,6 @@ VERIFY, _ = blocks(GUIDE, "Verify the installation")
 TRIAL, UNDO = blocks(GUIDE, "Publish and fetch a private package")
 _, CLUSTER = blocks("operations/cluster.md", "Create a cluster")
 (IN_CHECKOUT,) = set(re.findall(r"`(export PATH=.*?)`", (ROOT / "docs" / GUIDE).read_text()))
-FORM = "username=mara&email=mara@example.org&password=long-enough&organization=acme"
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
 
@@ -57,12 +57,6 @@ def _machine(folder: Path, directory: Path) -> Machine:
     machine = Machine(folder / "home", directory, {"UPSTREAM_ENABLED": "false"})
     machine.environment["MIX_HOME"] = mix_home()
     return machine
-
-
-def first_run(text):
-    """Return the command that submits the form of the first-run link in a text."""
-    (link,) = re.findall(r"http\S+/first-run\?token=\S+", text)
-    return f"curl -fsS -d '{FORM}' '{link}'\n"
 
 
 def paste(machine, shell, text):

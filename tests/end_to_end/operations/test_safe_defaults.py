@@ -11,8 +11,8 @@ import yaml
 from hexhub.cli.common import node_files
 from hexhub.cli.server import service_install
 from tests.deploy import chart
-from tests.end_to_end.client_setup.test_quick_start import START, first_run
-from tests.end_to_end.support.clean import Checkout, Machine
+from tests.end_to_end.support.clean import Checkout, Machine, blocks as page_blocks
+from tests.end_to_end.support.first_run import first_run
 from tests.end_to_end.support.mirror_settings import mirroring
 from tests.end_to_end.support.mix import Mix, write_project
 from tests.end_to_end.support.production_install import installation
@@ -77,7 +77,8 @@ def readme_hub(folder, settings):
     port = free_port()
     shell = Machine(folder / "home", Checkout(folder / "hub").root, settings | {"PORT": str(port)})
     try:
-        shell.run(first_run(shell.run(START)))
+        (_, start), *_ = page_blocks((ROOT / "README.md").read_text(), "## Quick start")
+        shell.run(first_run(shell.run(start)))
         yield port, lambda line: shell.run(f".venv/bin/hexhub {line}").strip()
     finally:
         shell.run("./scripts/cluster.sh stop")

@@ -20,6 +20,7 @@ KEYS = {
     "role",
     "replica",
     "stale_seconds",
+    "pending_objects",
     "leader",
     "term",
     "quorum",

@@ -17,7 +17,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.monitoring.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.services.garbage_collection.removed_objects import Eraser
-from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, quiet_log
+from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, allow_public_packages, quiet_log
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.s3_settings import settings
@@ -140,6 +140,7 @@ class Cluster:
             each = each | {"cluster_expect": str(len(own))}
             self.members.append(Member(self._folder, name, port, self._nodes, each))
         await asyncio.gather(*(member.start() for member in self.members))
+        await allow_public_packages(self.members[0].hub)
         self._key = (await self.members[0].client.user("mara")).authorization
         return self.members[:]
 

@@ -86,7 +86,7 @@ async def metric(hub, name):
 async def doctor(node):
     """The storage findings of `hexhub doctor`, as text."""
     findings = json.loads((await node("doctor", "--json")).out)["findings"]
-    return "\n".join(f"{each['level']}: {each['said']}; {each['fix']}" for each in findings)
+    return "\n".join(f"{each['level']}: {each['message']}; {each['fix']}" for each in findings)
 
 
 @contextmanager

@@ -12,12 +12,12 @@ from contextlib import suppress
 import msgspec
 
 from hexhub.errors import HubError, NotFound, Unreachable
+from hexhub.formats.packages.elixir_applications import APPLICATIONS
 from hexhub.formats.packages.version import Version, sort_key
 from hexhub.formats.repository import registry as wire
 from hexhub.http.call import Call
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import upstream_rows
-from hexhub.mirror.toolchains import elixir_docs
 from hexhub.schema import Release
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.sites.shared.urls.package_paths import is_version
@@ -113,7 +113,7 @@ async def _fetch_releases(mirror: Mirror, place: DocsTarget) -> Sequence[wire.Re
     if place.version:  # it needs no list, which comes from another host
         return await _elixir_releases(mirror, place.name, place.version)
     # The applications share their versions, so a cached one replaces a list that is blocked.
-    cached = set().union(*map(mirror.cached.docs_versions, elixir_docs.APPLICATIONS))
+    cached = set().union(*map(mirror.cached.docs_versions, APPLICATIONS))
     try:
         async with asyncio.timeout(MENU_WAIT_S if cached else None):
             await mirror.elixir_docs.fetch_list()

@@ -10,6 +10,7 @@ import msgspec
 from hexhub.domain.accounts import permissions
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import NotFound
+from hexhub.formats.packages.elixir_applications import APPLICATIONS
 from hexhub.http.call import Call
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.mirror import Mirror
@@ -21,7 +22,7 @@ from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 def is_elixir(name: str) -> bool:
     """Whether this is one of Elixir's applications, which have docs but no package page."""
-    return name in elixir_docs.APPLICATIONS
+    return name in APPLICATIONS
 
 
 def servable_versions(call: Call, name: str, documented: set[str]) -> set[str]:

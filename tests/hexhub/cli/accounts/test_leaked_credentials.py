@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import pytest
 
-from hexhub.domain.core import cluster_version
+from hexhub.domain.core.audit import Origin
 from hexhub.http import request_log
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
@@ -196,8 +196,8 @@ async def test_records_without_an_identity_are_reported_and_still_verify(
         hub = node.hub
         await hub.organization("acme", await hub.user("olaf"))
         (_, token), _ = await leak(node, None, "organization")
-        with monkeypatch.context() as older_member:
-            older_member.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.7.0", 99)
+        with monkeypatch.context() as before_0_7:
+            before_0_7.setattr(Origin, "identify", lambda _: (None, None))
             await token.publish(package("core", "1.0.0"), repository="acme")
         await token.publish(package("core", "1.1.0"), repository="acme")
         page = await (await administrator(hub)).get("/admin/audit?actor=org:acme&q=test-2")

@@ -16,8 +16,8 @@ from tests.hexhub.packages import package
 
 PEOPLE = ("mara", "tomas", "yes")
 TYPED = (
-    "\ufefforganizations:\r\n\tacme:\r\n\t\tmembers: {mara: admin, yes: write}\r\n"
-    "\t\tquota: {bytes: 10G}\r\nrules: cooldown 7d\r\n"
+    "\ufefforganizations:\r\n  acme:\r\n    members: {mara: admin,\tyes: write}\r\n"
+    "    quota: {bytes: 10G}\r\nrules: cooldown 7d\r\n"
 )
 
 

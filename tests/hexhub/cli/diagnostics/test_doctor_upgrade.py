@@ -97,7 +97,6 @@ async def test_actions_are_printed_once_after_the_other_findings_until_they_are_
         "check",
         "message",
         "about",
-        "said",
         "level",
         "fix",
         "members",
@@ -197,7 +196,13 @@ def test_an_unknown_migration_is_not_a_success_and_promises_no_downgrade():
         assert (found.level, "downgraded" in found.message) == ("note", False)
 
 
-@pytest.mark.parametrize("inactive", [{"former_member": True}, {"suspended": "a copy is running"}])
+@pytest.mark.parametrize(
+    "inactive",
+    [
+        {"state": "unjoined", "state_reason": "it left", "next_step": "join"},
+        {"suspended": "a copy is running"},
+    ],
+)
 def test_a_node_without_the_current_data_reports_no_success(inactive):
     migration = cluster_version.describe_migration(4, [member("a", 4)])
     schema = upgrade.check_schema({"schema": 4, "migration": migration} | inactive)

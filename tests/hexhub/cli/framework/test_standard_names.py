@@ -26,11 +26,11 @@ async def test_json_has_both_names(node):
     stats = await output(node, "storage stats")
     assert (stats["referenced"], stats["pending_objects"]) == (stats["pointed_to"], stats["behind"])
     key = (await output(node, "key create ci --user mara"))["key"]
-    assert key["created_by"] == key["made_by"]
+    assert {"made_by", "created_by"} & key.keys() == {"created_by"}
     preview = await output(node, "retention set acme --dry-run")
     assert preview["expiring"] == preview["going"] == {}
     for finding in (await output(node, "doctor"))["findings"]:
-        assert (finding["check"], finding["message"]) == (finding["about"], finding["said"])
+        assert (finding["check"], "said" in finding) == (finding["about"], False)
     assert (await node("storage", "stats")).out.count("\nreferenced: ") == 1
 
 

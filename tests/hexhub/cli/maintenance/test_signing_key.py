@@ -10,12 +10,12 @@ import subprocess
 import msgspec
 import pytest
 
-from cluster import Change, View
+from cluster import Change
 from hexhub.backup import reencryption
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import signing_keys
-from hexhub.errors import Invalid, MemberTooOld
+from hexhub.errors import Invalid
 from hexhub.formats.crypto import attestation, signing_key
 from hexhub.formats.repository import envelope
 from hexhub.schema import AuditRecord, Provenance, Release
@@ -227,12 +227,9 @@ async def test_a_supplied_key_must_be_private_and_unused(node, tmp_path, new):
         assert "PRIVATE" not in repr(list(view.scan(AuditRecord)))
 
 
-async def test_an_outdated_request_or_an_old_member_blocks_rotation(hub, new, monkeypatch):
+async def test_an_outdated_request_blocks_rotation(hub, new):
     with pytest.raises(Invalid):
         await rotate(hub, new, replaces="SHA256:other")
-    monkeypatch.setattr(View, "schema_number", 2)
-    with pytest.raises(MemberTooOld):
-        await rotate(hub, new)
 
 
 async def test_a_node_with_a_stale_root_secret_never_signs_with_a_retired_key(hub, new):

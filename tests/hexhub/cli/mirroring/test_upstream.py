@@ -7,7 +7,6 @@ import tarfile
 import pytest
 
 from hexhub.cli.framework.node import Options
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from tests.hexhub.cli.diagnostics.route_checks import check_upstreams
@@ -69,13 +68,6 @@ async def test_add_explains_a_license_that_excludes_releases(world, status, cove
     assert output.code == (5 if verified is None else 0)
     assert verified is None or f"verified oban_pro 1.{verified}.0" in output.out
     assert world.vendor.count("/tarballs/") <= 4
-
-
-async def test_add_is_refused_while_a_member_is_not_upgraded(world, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
-    output = await world.try_add()
-    assert "until every cluster member runs HexHub 0.4.0" in output.err
-    assert world.vendor.requests.total() == 0
 
 
 async def test_vendor_without_lists_needs_a_package_name(world):

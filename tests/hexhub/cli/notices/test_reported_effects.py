@@ -12,7 +12,6 @@ from hexhub.actions.catalog import download_history
 from hexhub.cli.framework.node import Options
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.download_history_search import Filter
-from hexhub.domain.core import cluster_version
 from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import Unavailable
 from hexhub.health.verdict import Failure
@@ -116,13 +115,6 @@ async def test_only_a_deny_rule_that_names_the_vendor_blocks_its_release(scene):
     await scene.run("vendor remove oban --yes")
     with scene.hub.hub.store.view() as view:
         assert orphans(view) == []
-
-
-async def test_a_block_that_an_older_member_ignores_is_refused_or_reported(scene, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.7.0", 99)
-    assert "until every cluster member" in (await scene.node("rules", "deny", "oban/oban_pro")).err
-    for line in ("rules deny Jason", "rules explain jason 1.0.0"):
-        assert "Members before 0.7.0 still serve jason" in (await scene.run(line)).err
 
 
 async def test_a_release_page_links_to_the_form_that_blocks_it(scene):

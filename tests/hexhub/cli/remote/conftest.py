@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from hexhub import __version__
 from hexhub.cli.remote import connection, oauth
 from tests.hexhub.cli.commands import run
 from tests.hexhub.storage.conftest import s3_server  # noqa: F401
@@ -17,10 +18,15 @@ from tests.hexhub.storage.conftest import s3_server  # noqa: F401
 class Handler(BaseHTTPRequestHandler):
     def respond(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.server.requests.append(
-            SimpleNamespace(method=self.command, path=self.path, headers=self.headers, body=body)
-        )
-        script = self.server.responses
+        if "/whoami" in self.path and self.server.version_checks:
+            script = [self.server.version_checks.pop()]
+        else:
+            script = self.server.responses
+            self.server.requests.append(
+                SimpleNamespace(
+                    method=self.command, path=self.path, headers=self.headers, body=body
+                )
+            )
         status, value, headers = script.pop(0) if len(script) > 1 else script[0]
         if status is None:
             return
@@ -46,6 +52,7 @@ class MockHub(HTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.requests, self.responses = [], []
+        self.version_checks, self.version = [], (200, {"version": __version__}, {})
         self.environ = {"HOME": str(home), "HEXHUB_HUB": self.url, "HEXHUB_API_KEY": "s3cret"}
 
     def reply(self, status, value=None, headers=None):
@@ -54,6 +61,8 @@ class MockHub(HTTPServer):
         return self
 
     def run(self, *arguments, stdin="", **environ):
+        """The version check of a command is neither scripted nor recorded."""
+        self.version_checks = [] if "login" in arguments else [self.version]
         return run(*arguments, stdin=stdin, environ=self.environ | environ)
 
 

@@ -96,7 +96,7 @@ def test_pagination_loop_fails(mock):
         ((403, {"message": "not permitted"}), 4, "not permitted"),
         ((403, "<html>"), 4, "not from the HexHub API"),
         ((200, "<html>Sign in"), 6, "not from the HexHub API"),
-        ((404, {"message": "Page not found"}), 6, "0.3.0 or later"),
+        ((404, {"message": "Page not found"}), 6, "0.11.0 or later"),
         ((404, {"message": "Page not found"}, {"X-HexHub-Admin-API": "1"}), 3, "not found"),
         ((413, "<html>"), 1, "size limit"),
         ((429, {"message": "slow down"}, {"Retry-After": "900"}), 6, "retry in 900 s"),
@@ -180,6 +180,7 @@ def test_proxy_is_used_except_for_loopback_and_no_proxy(mock, start_mock, monkey
     monkeypatch.setattr(http_client, "is_loopback", lambda url: False)
     assert mock.run(*READ, http_proxy=proxy_url, no_proxy="127.0.0.1").code == 0
     assert not proxy.requests
+    proxy.version_checks = [proxy.version]
     assert mock.run(*READ, http_proxy=proxy_url).code == 0
     assert proxy.requests[0].path.startswith(f"{mock.url}/api/admin/")
 
@@ -210,7 +211,7 @@ def test_check_waits_for_a_short_rate_limit(mock, tmp_path, seconds, requests):
     (tmp_path / "mix.lock").write_text("%{}\n")
     mock.reply(429, {"message": "slow down"}, {"Retry-After": seconds})
     output = mock.run("check", str(tmp_path / "mix.lock"))
-    assert (output.code, [each.body for each in mock.requests]) == (1, [b"%{}\n"] * requests)
+    assert (output.code, [each.body for each in mock.requests]) == (6, [b"%{}\n"] * requests)
 
 
 def test_import_names_an_untrusted_certificate(start_mock, tmp_path):

@@ -26,7 +26,7 @@ def laptop(mock, tmp_path, monkeypatch):
     monkeypatch.setattr(local_node.systemd, "is_configured", lambda: False)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / ".config"))
     store_login(mock.url, default=True)
-    mock.reply(200, {"text": None, "level": None})
+    mock.reply(200, {"text": None, "level": None}).version_checks = [mock.version]
     return lambda *words, **environ: run(*words, environ={"HOME": str(tmp_path)} | environ)
 
 

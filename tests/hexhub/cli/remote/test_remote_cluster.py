@@ -5,7 +5,7 @@ import hashlib
 import json
 import os
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import timedelta
 from types import SimpleNamespace
 from unittest import mock
@@ -172,7 +172,7 @@ async def test_the_notice_for_draining_the_last_voter_names_the_hub(pair):
     assert not pair.a.hub.node.drained
 
 
-async def test_unknown_unreachable_and_older_members_are_explained(pair, monkeypatch):
+async def test_unknown_and_unreachable_members_are_explained(pair, monkeypatch):
     async def fails(name, code, text):
         result = await pair("compact", "--node", name)
         assert result.code == code
@@ -182,11 +182,6 @@ async def test_unknown_unreachable_and_older_members_are_explained(pair, monkeyp
     await fails("", 2, "--node must be")
     monkeypatch.delitem(pair.b.hub.node.streams._served, forwarding.SERVICE)
     await fails("b", 6, "node b is unreachable from a")
-    a, b = pair.a.hub.node.members()
-    monkeypatch.setattr(
-        pair.a.hub.node, "members", lambda: (a, replace(b, schema=2, version="0.2.0"))
-    )
-    await fails("b", 5, "node b runs HexHub 0.2.0")
 
 
 async def test_node_without_a_hub_is_refused(tmp_path):
@@ -478,7 +473,7 @@ async def test_an_audit_export_replaces_its_file_only_when_complete(pair, tmp_pa
     execute = remote_execution.execute
 
     async def first_page_only(call, handler):
-        if call.query["after"] != "0":
+        if call.query.get("after", "0") != "0":
             raise Unavailable("stopping")
         return await execute(call, handler)
 

@@ -167,8 +167,8 @@ def test_data_directory_and_hub_conflict(mock, tmp_path):
 
 
 def test_prompt_names_the_hub(mock):
-    output = mock.reply(200, []).reply(200, []).run("user", "delete", "mara", stdin="n\n")
-    assert (output.code, [each.method for each in mock.requests]) == (1, ["GET", "GET"])
+    output = mock.reply(200, []).run("user", "delete", "mara", stdin="n\n")
+    assert (output.code, [each.method for each in mock.requests]) == (1, ["GET"])
     assert f"[{mock.url}] Delete " in output.err
 
 

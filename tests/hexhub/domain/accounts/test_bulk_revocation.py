@@ -8,10 +8,9 @@ from dataclasses import dataclass
 import pytest
 from msgspec.structs import replace
 
-from cluster import NoLeader, OutcomeUnknown, Transaction
+from cluster import Transaction
 from hexhub.domain.accounts import bulk_revocation, organizations, sessions, suspension, users
 from hexhub.domain.auth import authorization_codes, keys, oauth_clients
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review, accounts
 from hexhub.schema import (
@@ -234,33 +233,6 @@ async def test_client_with_many_sessions_is_removed(hub, bot):
     assert max(sizes) < Transaction.SIZE_MAX / 4
     with hub.hub.store.view() as view:
         assert [row.client for row in view.scan(Session)] == [MIX]
-
-
-@pytest.fixture
-def older_member(monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
-
-
-async def test_rows_are_rewritten_before_success_with_an_older_member(hub, bot, older_member):
-    await operate(hub, users.disable, "bot")
-    assert pending(hub) == []
-    assert all(key.revoked(hub.hub.now()) for key in stored_rows(hub, Key, OWNER))
-    assert all(row.revoked_at for row in stored_rows(hub, Token, OWNER) if row.key)
-
-
-async def test_failed_rewrite_is_not_success_with_an_older_member(
-    hub, bot, older_member, monkeypatch
-):
-    def fail(tx, rows, now):
-        raise NoLeader("there is no leader")
-
-    with monkeypatch.context() as patch:
-        patch.setattr(bulk_revocation, "rewrite_batch", fail)
-        with pytest.raises(OutcomeUnknown, match="do not enforce it yet"):
-            await operate(hub, keys.revoke_all, OWNER)
-    assert await bot.fetches() == {"client"}
-    await pending_revocations.task(hub.hub.node, hub.hub.now).step()
-    assert all(key.revoked(hub.hub.now()) for key in stored_rows(hub, Key, OWNER))
 
 
 async def test_authorization_codes_per_user_are_limited(hub, mara):

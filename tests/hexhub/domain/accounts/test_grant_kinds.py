@@ -7,7 +7,7 @@ import pytest
 
 import hexhub
 from hexhub.domain.accounts import emails, grant_kinds, offboarding, sessions, suspension, users
-from hexhub.domain.core import cluster_version, scim_token, settings
+from hexhub.domain.core import scim_token, settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
 from hexhub.schema import AuditRecord, Key, Link, Mail, Provenance, Setting, User, schema
@@ -208,24 +208,3 @@ async def test_offboarding_reads_only_the_keys_that_the_user_granted(hub, mara):
     for organization in (None, "acme"):
         expected = (["key0"], [(b"keys.grant\0user:olaf\0", 1)])
         assert await store.transact(offboard, organization) == expected
-
-
-async def test_offboarding_reports_unindexed_keys_with_an_older_member(hub, mara, monkeypatch):
-    for name in ("root", "olaf"):
-        await hub.user(name, admin=True)
-    await hub.organization("acme", mara)
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
-    store, now = hub.hub.store, hub.hub.now()
-    with monkeypatch.context() as older_member:
-        older_member.setattr(Key, "grantor", property(lambda key: None))
-        await store.transact(add_key, 0, "org:acme", now)
-        await store.transact(add_key, 1, "user:mara", now)
-        await store.transact(add_key, 2, "org:acme", now, made_by="user:mara")
-    with store.view() as view:
-        assert list(view.find(Key, "grant", "user:olaf")) == []
-        listed = access_review.of_user(view, "olaf", now)["grants"]
-    assert [grant["name"] for grant in listed] == ["key0", "key1"]
-
-    for organization, expected in ((None, ["key0", "key1"]), ("acme", ["key0"])):
-        report = await store.transact(offboarding.offboard, OPERATOR, "olaf", now, organization)
-        assert report.key_names == expected

@@ -5,7 +5,6 @@ A route usually has several checks, so its tests can pass while one of them is w
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -14,10 +13,9 @@ import pytest_asyncio
 from hexhub import schema as s
 from hexhub.domain.accounts import anonymous_access, permissions, scopes, viewers
 from hexhub.domain.auth import key_permissions, principals
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import NOBODY, Actor, JobGrant
 from hexhub.domain.core.audit import OPERATOR, Origin
-from hexhub.errors import Forbidden, HubError, Invalid, MemberTooOld, NotFound, Unauthenticated
+from hexhub.errors import Forbidden, HubError, Invalid, NotFound, Unauthenticated
 from hexhub.schema.access_types import LEVELS
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -378,10 +376,3 @@ async def test_a_caller_can_grant_only_permissions_within_its_authority(view):
         arguments = view, origin, owner, [scopes.permission(text)]
         found = refusal(key_permissions.require_grantable, *arguments, in_browser=in_browser)
         assert found == (None if is_allowed else Forbidden), (origin, text)
-
-
-async def test_an_admin_key_waits_for_members_that_support_it(view, monkeypatch):
-    monkeypatch.setattr(cluster_version, "require", Mock(side_effect=MemberTooOld("upgrade")))
-    given = [scopes.permission("admin")]
-    found = refusal(key_permissions.require_grantable, view, OPERATOR, "user:root", given)
-    assert found is MemberTooOld

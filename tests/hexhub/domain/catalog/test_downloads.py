@@ -7,7 +7,6 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from cluster import View
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import budget
 from hexhub.domain.core.audit import OPERATOR
@@ -101,21 +100,6 @@ async def test_pages_the_api_and_search_skip_old_days(hub, mara, store):
     assert shown["downloads"] == {"day": 6, "week": 42, "recent": 540, "all": 2394}
     assert release["downloads"] == 798
     assert 0 < read[Downloads] < 100
-
-
-async def test_no_total_is_stored_while_an_older_member_writes_daily_rows(hub, store, monkeypatch):
-    today = hub.hub.now().date()
-    with monkeypatch.context() as older:
-        older.setattr(View, "schema_number", 3)
-        await download_daily(store, today, 10)
-        await download_totals.update(store, today)
-        assert rows(store, DownloadTotal) == []
-        changed = msgspec.structs.replace(rows(store, Downloads)[0], count=102)
-        await store.transact(lambda tx: tx.put(changed))
-    await download_totals.update(store, today)
-    assert len(rows(store, DownloadTotal)) == len(VERSIONS)
-    with store.view() as view:
-        assert downloads.summarize(view, PUBLIC, "core", today=today).by_period()["all"] == 154
 
 
 async def test_a_moved_day_is_added_to_downloads_in_the_target(hub, store):

@@ -4,10 +4,8 @@ import msgspec
 import pytest
 
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import cluster_version
 from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import ci_logins, issuers, publishers
-from hexhub.errors import MemberTooOld
 from hexhub.schema import AuditRecord, StagedRelease, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import private_and_public
@@ -165,12 +163,6 @@ async def test_a_row_that_an_older_member_rewrote_still_bars_the_starter(hub, ci
     await operate(hub, ci_logins.remove, "ci", "o-lee")
     await rewrite(hub, StagedRelease, ci.repository, "core", "1.0.0", starters={})
     assert await approve(hub, ci, "olaf") == 403
-
-
-async def test_the_controls_wait_for_every_member(hub, ci, monkeypatch):
-    monkeypatch.setattr(cluster_version, "all_members_run", lambda *_: False)
-    with pytest.raises(MemberTooOld):
-        await require(hub, require_ci_mapping=True)
 
 
 async def test_a_key_created_for_a_colleague_cannot_approve_the_creators_release(hub, ci):

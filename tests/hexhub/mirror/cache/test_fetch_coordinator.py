@@ -17,12 +17,12 @@ from cluster import Member
 from hexhub.errors import HubError, NotFound, Unreachable
 from hexhub.mirror.cache import peer_channel
 from hexhub.mirror.cache.fetch_coordinator import (
-    ACTIVE_S,
     FetchCoordinator,
     FetchRequest,
     PeerHandlers,
     ValidatedFile,
 )
+from hexhub.mirror.cache.peer_channel import ACTIVE_S
 from hexhub.schema import CachedFile
 from hexhub.timings import Timings
 from tests.support.clock import ManualClock
@@ -42,10 +42,6 @@ class Wires:
         self.serving: dict[str, Handler] = {}
         self.dead: set[str] = set()
         self.opened: Counter[str] = Counter()
-        self.one_reply = False
-        """Whether a stream ends after its first reply, as in 0.3.0."""
-        self.channels = True
-        """If not, a member closes a stream that begins with a ping, as 0.4.0 does."""
         self.frames = 0
         self.generation = 0
         """Incremented when hosts are replaced. Earlier streams then drop every reply."""
@@ -65,9 +61,6 @@ class Wires:
                 if generation != self.generation:
                     return
                 back.put_nowait(frame)
-                if self.one_reply:
-                    there.put_nowait(None)
-                    back.put_nowait(None)
 
             serving = asyncio.create_task(
                 self.serving[member](
@@ -77,10 +70,7 @@ class Wires:
 
             async def write(frame: bytes) -> None:
                 self.frames += 1
-                if frame == peer_channel.PING and not self.channels:
-                    back.put_nowait(None)
-                else:
-                    there.put_nowait(frame)
+                there.put_nowait(frame)
 
             serving.add_done_callback(lambda _: back.put_nowait(None))
             try:
@@ -214,12 +204,13 @@ async def test_api_requests_are_not_delegated(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("excluded", NAMES)
-@pytest.mark.parametrize("reason", [{"schema": 3}, {"replica": True}, {"reachable": False}])
-async def test_exactly_one_capable_voter_refreshes_packages(
+@pytest.mark.parametrize("reason", [{"replica": True}, {"reachable": False}])
+async def test_exactly_one_voter_refreshes_packages(
     cluster: Cluster, excluded: str, reason: dict[str, Any]
 ) -> None:
-    members = [replace(member, schema=4) for member in cluster._seen()]
-    members = [replace(each, **reason) if each.name == excluded else each for each in members]
+    members = [
+        replace(each, **reason) if each.name == excluded else each for each in cluster._seen()
+    ]
     refreshers = [
         FetchCoordinator(Wires().of(name), name, lambda: members, cluster.clock).is_refresher()
         for name in NAMES
@@ -228,39 +219,33 @@ async def test_exactly_one_capable_voter_refreshes_packages(
     assert refreshers.count(True) == 1
 
 
-@pytest.mark.parametrize("one_reply", [False, True])
-async def test_streams_are_reused_if_the_member_keeps_them_open(
-    cluster: Cluster, one_reply: bool
-) -> None:
-    cluster.wires.one_reply, cluster.wires.channels = one_reply, False
+async def test_a_stream_is_reused(cluster: Cluster) -> None:
     member = cluster.members["a"]
     paths = [path for path in PATHS if member.peer_for(path) == "b"]
     found = [await member.fetch(path, None) for path in paths]
     assert [each and (each.row.path, each.body) for each in found] == [
         (path, b"content") for path in paths
     ]
-    assert cluster.wires.opened["b"] == 1 + (len(paths) if one_reply else 1)  # with the ping
+    assert cluster.wires.opened["b"] == 1
     revalidated = await member.fetch(paths[0], NOW)
     assert revalidated is not None
     assert revalidated.body is None
 
 
-@pytest.mark.parametrize(("channels", "opened"), [(True, (1, 2)), (False, (4, 7))])
-async def test_dead_idle_streams_are_replaced_after_the_first_one_hangs(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, channels: bool, opened: tuple[int, int]
+async def test_a_dead_idle_stream_is_replaced(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     member = cluster.members["a"]
     paths = [path for path in PATHS if member.peer_for(path) == "b"][:3]
-    cluster.wires.channels = channels
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
-    assert cluster.wires.opened["b"] == opened[0]
+    assert cluster.wires.opened["b"] == 1
     cluster.wires.generation += 1
     with monkeypatch.context() as patch:
         patch.setattr(cluster.clock.timings, "reused_stream_s", 0.01)
         cluster.clock.advance(ACTIVE_S)
         assert await member.fetch(paths[0], None) is not None
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
-    assert cluster.wires.opened["b"] == opened[1]
+    assert cluster.wires.opened["b"] == 2
 
 
 async def test_request_to_a_member_that_just_replied_is_not_repeated(cluster: Cluster) -> None:

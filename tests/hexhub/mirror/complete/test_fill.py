@@ -7,8 +7,6 @@ from unittest.mock import AsyncMock
 import pytest
 from aiohttp.web import Response
 
-from hexhub.domain.core import cluster_version
-from hexhub.errors import MemberTooOld
 from hexhub.mirror.background_downloads import space
 from hexhub.schema import FillFailure
 from hexhub.storage.backends import cache_room
@@ -361,17 +359,6 @@ async def test_backups_keep_the_files_of_read_ahead_that_the_fill_fetched(world,
     world.upstream.publish("elm", "1.2.0", needs=["oak"])
     await follow(world, node)
     assert filled(node) == {path for path in FILES if "/ash" in path or "elm-1.1.0" in path}
-
-
-async def test_it_waits_for_older_members(world, empty_node, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.10.0", 99)
-        await run_tasks(empty_node)
-        assert not downloads(world)
-        assert "not every member runs 0.10.0" in (await status(empty_node)).reason
-        await configure(empty_node, complete=None)
-        with pytest.raises(MemberTooOld):
-            await configure(empty_node, complete=True)
 
 
 @pytest.mark.parametrize("cause", ["another hub", "no signed names and versions", "polling"])

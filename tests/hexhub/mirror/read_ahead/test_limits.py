@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp.web import Response
 
-from hexhub.domain.core import cluster_version
 from hexhub.mirror.background_downloads.queue import REQUEST_COST, Priority
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.storage.disk import disk_reserve
@@ -27,15 +26,13 @@ from tests.support.polling import eventually
 pytestmark = pytest.mark.extended
 
 
-@pytest.mark.parametrize("cause", ["zero", "older member", "slow", "busy", "quota"])
+@pytest.mark.parametrize("cause", ["zero", "slow", "busy", "quota"])
 async def test_a_postponed_walk_resumes(world, node, monkeypatch, cause):
     mirror = mirror_of(node)
     with monkeypatch.context() as patch:
         match cause:
             case "zero":
                 adjust(node, read_ahead=0)
-            case "older member":
-                patch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.9.0", 99)
             case "slow":
                 patch.setattr(mirror.upstream, "is_slow", lambda site: True)
             case "busy":
@@ -45,7 +42,7 @@ async def test_a_postponed_walk_resumes(world, node, monkeypatch, cause):
                 assert await mirror.eviction.files_to_evict(mirror.quota.limit) == []
         await release(world, node)
         is_reported = "suspended: the" in (await node("mirror", "stats")).out
-        assert is_reported == (cause not in ("zero", "older member"))
+        assert is_reported == (cause != "zero")
     assert world.upstream.requests[NEW] == 0
     adjust(node, read_ahead=1 << 20)
     await follow(world, node)

@@ -4,7 +4,7 @@ import hashlib
 
 import pytest
 
-from hexhub.domain.core import cluster_version, objects
+from hexhub.domain.core import objects
 from hexhub.formats.network import outbound_url
 from hexhub.mirror.sources import files, prefetch
 from hexhub.runtime.outbound import http_client
@@ -155,16 +155,13 @@ async def test_closed_hub_requires_a_key_also_for_cached_responses(tmp_path):
         assert (await mara.get(path)).status == 401
 
 
-async def test_source_needs_upgraded_members_and_is_managed_in_hub_yaml(world, monkeypatch):
+async def test_source_is_managed_in_hub_yaml(world):
     assert (await world.run("export"))["sources"] == [f"{world.origin.url}/acme"]
     file = world.folder / "hub.yaml"
     for url in ("https://GitHub.com:443/a/b.git/", "https://github.com/c"):
         file.write_text(f"sources: [{url}]")
         changes = await world.run("apply", "-f", str(file), "--prune")
     assert [each["part"] for each in changes] == ["source github.com/c", "source github.com/a/b"]
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
-    refused = await world.node("mirror", "source", "add", f"{world.origin.url}/other")
-    assert "until every cluster member runs" in refused.err
 
 
 async def test_an_empty_response_is_not_pinned(world):

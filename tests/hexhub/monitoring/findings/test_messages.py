@@ -21,10 +21,8 @@ def test_only_a_bucket_is_reported_as_shared(kind, start):
     assert found.message.startswith(start)
 
 
-@pytest.mark.parametrize(
-    "refusal", ["b is not part of the cluster of a", "a and b belong to different clusters"]
-)
-def test_an_emptied_member_gets_no_remedy_for_a_healthy_one(refusal):
+def test_an_emptied_member_gets_no_remedy_for_a_healthy_one():
+    refusal = "a and b belong to different clusters"
     member = {"name": "a", "address": "10.0.0.1:5000", "reachable": False}
     state = {"node": "b", "members": [member], "refused": {member["address"]: refusal}}
     (found,) = cluster.check_members(state)

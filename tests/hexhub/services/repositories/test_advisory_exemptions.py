@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain.core import cluster_version
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.notices.name_scene import scene as scene
 from tests.hexhub.domain.catalog.stored_advisories import put
@@ -96,12 +95,6 @@ async def test_an_exemption_needs_a_reason_and_a_future_day(scene):
         file.write_text(json.dumps({"rules": [f"allow-despite-advisory {rule}"]}))
         assert (await scene.node("apply", "-f", str(file))).code == 5, rule
     assert (await scene.run("rules list")).out == "no rules\n"
-
-
-async def test_an_exemption_waits_for_the_upgrade(scene, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.10.0", 99)
-    refused = await scene.node(*exemption(scene).replace("'No fix'", "x").split())
-    assert (refused.code != 0, "HexHub 0.10.0" in refused.err) == (True, True)
 
 
 async def test_an_exemption_survives_an_export_and_an_apply_even_if_it_has_expired(scene):

@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.precedence import RuleSet
 from hexhub.http import request_log
@@ -65,13 +64,6 @@ async def test_a_narrow_grant_names_the_plain_one_that_remains(scene):
     added = await scene.run("rules allow jason --despite deny")
     assert "'allow jason' of hexpm still overrides" in added.err
     assert "every package" in (await scene.run("rules allow * --despite cooldown")).err
-
-
-async def test_only_a_narrow_grant_waits_for_the_upgrade(scene, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.8.0", 99)
-    refused = await scene.node("rules", "allow", "jason", "--despite", "deny")
-    assert (refused.code != 0, "HexHub 0.8.0" in refused.err) == (True, True)
-    await scene.run("rules deny jason --reason Urgent")
 
 
 @pytest.mark.parametrize("rule", ["deny billing", "cooldown 7d", "license deny *"])

@@ -7,7 +7,6 @@ from itertools import count
 import pytest
 
 from hexhub.domain.auth.oauth_clients import JWT_BEARER
-from hexhub.domain.core import cluster_version
 from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import StagedResult
@@ -250,12 +249,6 @@ async def test_results_are_deleted_after_a_week(hub, client, olaf):
     assert await client.poll() == 404
     with hub.hub.store.view() as view:
         assert view.count(StagedResult) == 0
-
-
-async def test_no_result_is_stored_beside_an_older_member(client, olaf, monkeypatch):
-    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.7.0", 1000)
-    assert (await olaf(CORE)).status == 200
-    assert await client.poll() == 404
 
 
 @private_and_public

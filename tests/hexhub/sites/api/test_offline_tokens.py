@@ -9,7 +9,6 @@ import pytest
 from cluster import NoLeader, OutcomeUnknown
 from hexhub.domain.accounts import organizations, sessions, suspension, users
 from hexhub.domain.auth import keys
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub.grants import MIX
 from tests.hexhub.hubs import Person
@@ -61,8 +60,6 @@ async def test_other_exchanges_are_refused(hub, mara, secret):
         assert (await exchange(hub, secret, "api")).status == 503
         assert (await exchange(hub, "0" * 32)).status == 503
         assert (await exchange(hub, secret, "repository:other")).status == 400
-        with patch.object(cluster_version, "all_members_run", return_value=False):
-            assert (await exchange(hub, secret)).status == 503
     with disconnected(hub, stale_reads=False):
         assert (await exchange(hub, secret)).status == 503
     await mara.delete("/api/keys/ci")

@@ -12,7 +12,6 @@ from hexhub.backup.archive import write
 from hexhub.domain.accounts import permissions, two_factor
 from hexhub.domain.accounts.scopes import CLI_CLIENT_ID
 from hexhub.domain.auth import principals
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import Token
@@ -224,17 +223,6 @@ async def test_backup_download_ends_with_the_callers_access(
     else:
         with pytest.raises(aiohttp.ClientPayloadError):
             await caller.post("/api/admin/backup")
-
-
-async def test_no_credential_is_issued_until_all_members_are_upgraded(hub, root, monkeypatch):
-    monkeypatch.setattr(cluster_version, "all_members_run", lambda _, release: release < "0.3.0")
-    key = {"name": "x", "user": "root", "permissions": [{"domain": "admin"}]}
-    device = {"client_id": CLI_CLIENT_ID, "scope": "admin"}
-    for response in (
-        await root.post("/api/admin/keys", key),
-        await hub.nobody.post("/api/oauth/device_authorization", device),
-    ):
-        assert b"Cannot enable remote administration" in response.body
 
 
 async def test_only_the_cluster_status_is_served_without_a_leader(root, monkeypatch):

@@ -5,11 +5,9 @@ import pytest
 from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import suspension
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
-from hexhub.domain.sso import group_roles, identities
-from hexhub.errors import MemberTooOld
+from hexhub.domain.sso import group_roles
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import bearer, code, exchange, second_factor
 from tests.hexhub.packages import package
@@ -65,17 +63,6 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
         log = (await mara.get(f"{ORG}/audit-logs")).value
         reports = [row["params"]["remaining"] for row in log if row["action"] == "user.offboard"]
         assert reports == [['key "ci"']]
-
-
-async def test_unlinking_is_refused_until_every_member_is_upgraded(tmp_path, monkeypatch):
-    async with running_directory(tmp_path) as scim:
-        await scim.add("vera", "1")
-        await scim.sign_in("vera", "1")
-        monkeypatch.setattr(cluster_version, "all_members_run", lambda *_: False)
-        with pytest.raises(MemberTooOld):
-            await scim.hub.hub.store.transact(
-                identities.unlink, OPERATOR, "vera", scim.hub.clock.now()
-            )
 
 
 async def test_an_account_that_is_active_against_the_directory_is_reported(tmp_path):

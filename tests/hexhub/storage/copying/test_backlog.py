@@ -21,14 +21,14 @@ def serve(one, backlog):
 
 async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path):
     behind = Backlog(missing=2, index=9, complete_index=4)
-    async with storage_nodes(tmp_path, 6) as (local, peer, older, down, moved, partitioned):
-        for one in (peer, older, down, moved, partitioned):
+    async with storage_nodes(tmp_path, 5) as (local, peer, down, moved, partitioned):
+        for one in (peer, down, moved, partitioned):
             serve(one, behind)
-        local.applied, older.schema, partitioned.reachable = 7, 3, False
+        local.applied, partitioned.reachable = 7, False
         down.stop_responding()
         moved.address = peer.address
         assert await serve(local, None).of_members() == {
             local.name: Backlog(missing=0, index=7, complete_index=7, uncopied_files=0),
             peer.name: behind,
-            **{one.name: Backlog() for one in (older, down, moved, partitioned)},
+            **{one.name: Backlog() for one in (down, moved, partitioned)},
         }

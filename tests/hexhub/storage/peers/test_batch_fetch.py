@@ -3,7 +3,6 @@
 import os
 from unittest.mock import patch
 
-import msgspec
 import pytest
 
 from hexhub.errors import NotFound, StorageFull, Unavailable
@@ -12,7 +11,7 @@ from hexhub.storage.backends import is_caching_paused
 from hexhub.storage.disk import disk_reserve
 from hexhub.storage.disk.group_commit import OBJECT_MAX
 from hexhub.storage.disk.journal import Journal
-from hexhub.storage.peers import fetching, protocol
+from hexhub.storage.peers import fetching
 from tests.hexhub.storage.peer_nodes import RESERVE, storage_nodes
 
 SMALL = [os.urandom(1000) for _ in range(40)]
@@ -47,13 +46,7 @@ def leave_free(nodes, monkeypatch):
     return leave_free
 
 
-@pytest.mark.parametrize("older", [False, True])
-async def test_a_batch_is_collected_from_all_peers(nodes, monkeypatch, older):
-    if older:
-        nodes[1].schema = nodes[2].schema = 3
-        monkeypatch.setattr(
-            protocol, "_request", msgspec.msgpack.Decoder(protocol.Get | protocol.Put)
-        )
+async def test_a_batch_is_collected_from_all_peers(nodes, monkeypatch):
     monkeypatch.setattr(fetching, "WRITE_BATCH_BYTES", 7000)
     contents = [*SMALL[:20], LARGE, b"", *SMALL[20:]]
     await store(nodes[1], contents[::2])

@@ -49,9 +49,9 @@ async def test_a_copy_on_the_wrong_member_does_not_count_toward_the_quorum(tmp_p
 
 @pytest.mark.parametrize(
     "state",
-    [{"reachable": False}, {"schema": 3}, {"role": "replica"}, {"address": ("127.0.0.1", 1)}],
+    [{"reachable": False}, {"role": "replica"}, {"address": ("127.0.0.1", 1)}],
 )
-async def test_dead_older_and_replica_peers_cause_no_delay(nodes, state):
+async def test_dead_and_replica_peers_cause_no_delay(nodes, state):
     nodes[0].stop_responding()
     for peer in nodes[1:]:
         vars(peer).update(state)
