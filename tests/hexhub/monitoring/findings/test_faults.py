@@ -260,6 +260,7 @@ async def site(tmp_path):
             tmp_path,
             storage_path=str(tmp_path / "volume"),
             hexhub_backup_dir=str(tmp_path / "backups"),
+            hexhub_backup_passphrase="a passphrase for backups",
             smtp_url=f"smtp://hub:right@127.0.0.1:{mailbox.port}",
             **providers.settings(provider),
         ) as node,

@@ -221,7 +221,7 @@ async def test_the_approval_of_another_upload_fails_the_wait(client, mara, olaf,
     if upload == "docs":
         await mara.post(f"{CORE}/docs", data=docs())
     else:
-        await mara.publish(package("core", "1.1.0"), repository="acme")
+        await mara.publish(package("core", "1.1.0", "changed"), repository="acme")
     assert (await olaf(CORE)).status == 200
     assert await client.poll() == "changed"
 
