@@ -94,6 +94,7 @@ async def test_a_cooldown_expires_on_every_resource(acme: TestHub, mara: Person)
 
 
 async def test_a_different_tarball_restarts_the_cooldown(acme, mara):
+    await acme.make_mutable("acme")
     await rule(acme, "cooldown", "core", value="7d")
     acme.clock.advance(8 * 86400)
     release, path = (
