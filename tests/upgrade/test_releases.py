@@ -13,7 +13,7 @@ from tests.upgrade import releases
 from tests.upgrade.write import ARCHIVES
 from tests.upgrade.write_saved_files import archive_of
 
-GATE = re.compile(r"cluster_version\.(is|require)_migrated\(")
+GATE = re.compile(r"cluster_version\.(is|require)_migrated\(|\bPREVIOUS_CLI\b")
 
 
 def test_every_version_in_the_changelog_is_a_known_release():

@@ -14,12 +14,14 @@ from urllib.parse import urlencode
 
 import click
 
+from hexhub import __version__
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed
 from hexhub.config import service_paths
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.runtime.local import control_socket
 
+USER_AGENT = f"HexHub/{__version__} (cli)"
 TIMEOUT_S = 30.0
 CHUNK_SIZE = 1 << 20
 EXIT_CODES = {
@@ -124,6 +126,7 @@ class SocketTransport:
     def open(self, request: Request) -> Iterator[Response]:
         """Send the request. Raises ConnectionFailed."""
         payload, headers = request.encode()
+        headers = {"User-Agent": USER_AGENT, **headers}
         exchange = control_socket.exchange(
             self.node_dir, request.method, request.target, payload, headers, request.timeout_s
         )

@@ -12,7 +12,6 @@ from urllib.parse import unquote, urlsplit
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
-from hexhub import __version__
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.common.http_client import (
@@ -25,14 +24,14 @@ from hexhub.cli.common.http_client import (
     tls_context,
 )
 from hexhub.cli.common.transfers import Upload
-from hexhub.cli.common.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
+from hexhub.cli.common.transport import CHUNK_SIZE, EXIT_CODES, USER_AGENT, Request, Response
 from hexhub.cli.common.urls import require_encryption
 
 CONNECT_TIMEOUT_S = 10.0
 RETRY_DELAYS_S = (0.2, 1.0)
 POOL_SIZE = 16
 READ_METHODS = ("GET", "HEAD")
-HEADERS = {"User-Agent": f"HexHub/{__version__} (cli)", "Accept": "application/json"}
+HEADERS = {"User-Agent": USER_AGENT, "Accept": "application/json"}
 
 
 class Connection:

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from importlib import resources
+from pathlib import Path
 
 import msgspec
 
@@ -29,6 +30,7 @@ from hexhub.formats.configuration.rule_names import cite
 from hexhub.mirror.operator_tasks import blocked_preview
 from hexhub.mirror.operator_tasks.blocked_preview import CachedRelease, Preview
 from hexhub.mirror.upstream_trust import UpstreamTrust
+from hexhub.monitoring.findings.backups import NEEDS_PASSPHRASE
 from hexhub.node.wiring.components import bucket_of
 from hexhub.node.wiring.mirrors import key_loader, upstream_settings
 from hexhub.runtime.local.ownership import restore_ownership
@@ -40,6 +42,7 @@ from hexhub.storage.s3.storage import S3Storage
 
 PAGE = "reference/upgrade-notes.md"
 SHOWN_MAX = 50
+FULL_ARCHIVES_SCHEMA = 11
 MEMBER_NOTE = "rules and releases that this member had not replicated were not checked"
 
 
@@ -80,6 +83,7 @@ def show_preview(options: Options, as_json: bool) -> None:
         "\n".join(_describe_migration(found)) or "no migration is needed",
         *([needs_downtime] if needs_downtime else []),
         *([f"{CLOSED_MIRROR.message}: {CLOSED_MIRROR.fix}"] if is_closed else []),
+        *_describe_backups(config, found),
         *_describe_releases(releases),
         *(["\nthese trusted publishers will stop or remain stopped:", *stopped] if stopped else []),
         *([MEMBER_NOTE] if len(found.members) > 1 else []),
@@ -104,6 +108,17 @@ def _describe_downtime(found: Plan) -> str | None:
         f"the data is from before {schema.oldest_live_version}, so this node would serve no clients "
         f"until every voter runs {__version__}: {schema.describe_upgrade_paths(__version__)}"
     )
+
+
+def _describe_backups(config: Config, found: Plan) -> Iterator[str]:
+    if config.backup_dir and config.secret_is_generated and not config.backup_passphrase:
+        yield f"{NEEDS_PASSPHRASE.message}: {NEEDS_PASSPHRASE.fix}"
+    has_archives = isinstance(config.backup_dir, Path) and config.backup_type == "archive"
+    if has_archives and config.storage_type != "local" and found.schema < FULL_ARCHIVES_SCHEMA:
+        yield (
+            f"each archive will contain the bucket's objects: make room in {config.backup_dir} for "
+            f"{config.backup_keep + 1} copies, or set HEXHUB_BACKUP_TYPE=incremental"
+        )
 
 
 def _list_stopped_publishers(view: View) -> list[str]:

@@ -345,6 +345,8 @@ def approve(
     release = _publish_approved(tx, row, published_at)
     replaced_at = release_emails.replacement_date(release, published_at)
     _notify_submitter(tx, row, "release_approved", "", now, replaced_at=replaced_at)
+    if replaced_at and (package := tx.get(Package, row.repository, row.package)):
+        release_emails.announce_upload(tx, package, release, published_at)
     approvals_results.conclude(tx, row, approvals_results.APPROVED, now)
     return release
 

@@ -26,6 +26,7 @@ ACTIONS = {
     "public_packages": Action("0.12.0", "packages", "Allow or refuse new public packages"),
     "exposed_keys": Action("0.12.0", "keys", "Revoke the keys that releases contain"),
     "closed_upstream": Action("0.12.0", "settings", "Choose who may read the mirror"),
+    "backup_passphrase": Action("0.12.0", "backups", "Set a backup passphrase"),
     "smtp_encryption": Action("0.12.0", "mail", "Encrypt the SMTP connection"),
     "differing_settings": Action("0.6.0", "membership", "Resolve the settings that differ"),
     "unlisted_members": Action("0.6.0", "membership", "Keep voters from becoming a new hub"),
@@ -42,8 +43,10 @@ ACTIONS = {
 }
 UNDETECTABLE = {
     "0.12.0": "since 0.12.0, `hexhub check` fails at high (--fail none only reports) and for unchecked "
-    "releases (--third-party, --allow-incomplete), reading email addresses needs a key, and a missing "
-    "groups claim removes roles (HEXHUB_OIDC_MISSING_GROUPS=keep)",
+    "releases (--third-party, --allow-incomplete), reading email addresses needs a key, a missing "
+    "groups claim removes roles (HEXHUB_OIDC_MISSING_GROUPS=keep), overwriting a release needs "
+    "replace=true, `mirror evict` asks first in an outage (--yes), and new organizations have immutable "
+    "releases (for the others, `hexhub org publishing ORG --immutable-releases`)",
 }
 """Changed defaults that affect clients or the provider, which no check can observe."""
 

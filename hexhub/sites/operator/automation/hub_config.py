@@ -21,6 +21,7 @@ from hexhub.sites.shared.accounts import request_notices
 routes = Routes(operator_pipeline)
 
 PREVIOUS_CLI = "HexHub/0.11."
+"""Its user agent. It sends none to the control socket."""
 
 
 @routes.get("/setup", allow=WRITE)
@@ -29,7 +30,12 @@ async def export(call: Call) -> object:
     """Export the hub's configuration, which can contain full webhook URLs."""
     await request_notices.warn_of_exclusions(call)
     file = await export_config(call.hub)
-    if call.user_agent.startswith(PREVIOUS_CLI) and (reduced := _for_previous_cli(file)) != file:
+    agent = (
+        call.user_agent
+        if call.route.is_admin_api
+        else call.request.headers.get("User-Agent", PREVIOUS_CLI)
+    )
+    if agent.startswith(PREVIOUS_CLI) and (reduced := _for_previous_cli(file)) != file:
         omitted = (
             "warning: this export omits the owners and grantors of publishers, public_packages "
             "and immutable_releases: upgrade the CLI"

@@ -96,6 +96,7 @@ UNREPORTED = {
         s.SetUpChange,
         s.SetUpPart,
         "backup_lease",
+        "backup_verifications",
         "backup_voters",
         "backups",
         "copied_at",

@@ -103,6 +103,8 @@ async def test_approvals_neither_outlast_nor_restart_the_window(hub, mara):
         checksum = staged.release.outer_checksum.hex()
         assert (await olaf(CORE, checksum=checksum)).status == status
         assert rows(hub, s.Release)[0].created_at == created_at
+    announced = [row for row in rows(hub, s.Mail) if row.template == "release_published"]
+    assert sum(bool(dict(row.values)["replaced_at"]) for row in announced) == 1
 
 
 async def test_every_interface_changes_the_rule_with_an_audit_record(node, hub, mara):

@@ -68,7 +68,7 @@ async def test_a_withheld_batch_of_the_first_transfer_is_resent(
     media = extract_without("first.tar", path := "tarballs/elm-1.1.0.tar")
     assert (await offline("mirror", "import", media)).code == 1
     await add_rules(node, "deny elm == 1.1.0")
-    await output(node, "evict", "--path", path)
+    await output(node, "evict", "--path", path, "--yes")
     resend = (await close_gap(world, node, offline)).split()[3]
     assert await offered(offline) == RELEASES | {"elm": ["1.0.0"]}
 
