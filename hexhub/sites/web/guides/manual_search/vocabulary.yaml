@@ -565,6 +565,7 @@ topics:
   reference/storage: >-
     batches, table growth, transaction limit, growth per year, presigned URL, S3 outage, CDN,
     CloudFront
+  reference/imports: imported advisories, not migrated, left behind
   reference/kubernetes: OpenShift, IRSA
   operations/restore-drill: restore drill
   reference/backup: point-in-time restore, PITR
