@@ -90,7 +90,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
         each.release for each in upgrade_preview.actions_after(releases.PREVIOUS_VERSION)
     }
     assert (f"actions for {__version__}" in text) == bool(with_actions)
-    assert "These results were wrong" in text
+    assert "These results change" in text
     assert "](" not in text
     assert text.count("deny denied") == 1
     assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)

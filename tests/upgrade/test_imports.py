@@ -38,6 +38,6 @@ def test_an_import_by_0_3_is_repaired_after_the_upgrade(tmp_path):
             assert (code, report["counts"]) == (0, {"release there": 2, "dependencies repaired": 1})
             code, report = run(*hub)
             assert code == 0, report
-            assert report["counts"] == {"release there": 1, "owner there": 1, "owner removed": 1}
+            assert report["counts"] == {"release there": 1, "owner imported": 1, "owner removed": 1}
     finally:
         node.stop()

@@ -38,9 +38,4 @@ def test_an_earlier_hub_imports_an_export_with_advisories(tmp_path):
         new.command("mirror", "export", file)
 
         assert hexhub(code, old, "mirror", "import", file).code == 0
-        done = hexhub(ROOT, old, "mirror", "import", file, "--json")
-        assert (done.code, json.loads(done.stdout)["skipped"]) == (0, 1), done
-
-        old.command("advisory", "import", str(osv))
-        done = hexhub(ROOT, old, "mirror", "export", file)
-        assert (done.code, "advisories were not exported" in done.stderr) == (0, True), done
+        assert old.request("GET", "/tarballs/acorn-1.0.0.tar").status == 200

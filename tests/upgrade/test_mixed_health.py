@@ -78,7 +78,7 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
         old.root = ROOT  # only the CLI
         code, current, _ = doctor(old)
         assert code == 1
-        assert {about for about, _ in current ^ found} <= {"upgrade"}
+        assert {about for about, _ in current ^ found} <= {"upgrade", "defaults"}
         _, own, _ = doctor(new)
         assert {about for about, level in own if level == "bad"} == {
             "set-up",

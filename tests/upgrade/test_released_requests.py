@@ -15,6 +15,7 @@ from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 
 WIDENED = {
+    'POST /import/release private_dependencies=""': "served only hubs and CLIs before 0.4.0",
     'POST /hooks org=""': "sent every organization's events to the URL",
     'POST /import/* repository=""': "imported private data into the public repository",
     'POST /mirror/* upstream=""': "sent a vendor's names to the public upstream, or changed its cache",

@@ -53,6 +53,16 @@ def offline_mirror(saved):
     return mirror_settings(f"http://127.0.0.1:{free_port()}", saved / "upstream.pem") | OFFLINE
 
 
+def without_new_keys(value):
+    """Omit what an export has named since 0.12.0."""
+    if isinstance(value, list):
+        return list(map(without_new_keys, value))
+    if not isinstance(value, dict):
+        return value
+    new = ("owner", "grantors", "public_packages")
+    return {key: without_new_keys(each) for key, each in value.items() if key not in new}
+
+
 @pytest.mark.parametrize("commit", releases.cases(RELEASES), ids=releases.label)
 def test_exports_work_on_a_new_hub(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
@@ -70,7 +80,7 @@ def test_exports_work_on_a_new_hub(commit, tmp_path):
             node.create_user("mara")
             node.command("apply", "-f", str(saved / "hub.yaml"))
             expected = yaml.safe_load((saved / "hub.yaml").read_text())
-            assert yaml.safe_load(node.command("export")) == expected
+            assert without_new_keys(yaml.safe_load(node.command("export"))) == expected
 
 
 @pytest.mark.parametrize("commit", releases.cases(WITH_CONFIGURATION), ids=releases.label)

@@ -275,6 +275,7 @@ def _upgrade(tmp_path: Path, before: Path, after: Path) -> None:
             node.root = after
             node.start()
             members.wait_until_healthy()
+            node.operator("PUT", "/public-packages", allowed=True)
             _everywhere(members, key, written)
             if node.root != members.leader.root:  # the newer code leads the older, too
                 node.command("cluster", "transfer", node.name)

@@ -33,6 +33,8 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
     unpack(ARCHIVES / f"format-{number}.tar.gz", tmp_path / "data")
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"})
     try:
+        assert report(node)[1] == ["public_packages"]
+        node.allow_public_packages()
         findings, actions = report(node)
         assert findings["schema"]["message"].startswith(MIGRATED)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])

@@ -46,7 +46,7 @@ UNDETECTABLE = {
     "releases (--third-party, --allow-incomplete), reading email addresses needs a key, a missing "
     "groups claim removes roles (HEXHUB_OIDC_MISSING_GROUPS=keep), overwriting a release needs "
     "replace=true, `mirror evict` asks first in an outage (--yes), and new organizations have immutable "
-    "releases (for the others, `hexhub org publishing ORG --immutable-releases`)",
+    "releases (for the others, `org publishing ORG --immutable-releases`)",
 }
 """Changed defaults that affect clients or the provider, which no check can observe."""
 

@@ -159,10 +159,11 @@ def drill(tmp_path, release, monkeypatch):
         )
         stack.callback(cluster.stop)
         cluster.wait_until_healthy()
+        front = stack.enter_context(in_front_of("haproxy", cluster.nodes, tmp_path / "haproxy"))
+        drill = Drill(tmp_path, minio, cluster, front)
         for node in cluster:
             node.root = ROOT  # for commands, and for the next start
-        front = stack.enter_context(in_front_of("haproxy", cluster.nodes, tmp_path / "haproxy"))
-        yield Drill(tmp_path, minio, cluster, front)
+        yield drill
 
 
 def rolling_upgrade(drill):
@@ -171,6 +172,7 @@ def rolling_upgrade(drill):
             assert node.stop() == 0
             node.start()
             drill.cluster.wait_until_healthy()
+            node.allow_public_packages()
             drill.use_mix()
     assert drill.cluster.leader.operator("GET", "/storage/status")["ownership"] == "owned"
 

@@ -134,6 +134,7 @@ def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_
     site.key = old.create_key("root", "api", "repositories", "hub")
     assert "has no administration API" in site(f"login {old.url}", 6)
     upgrade_stopped(site.cluster)
+    until(lambda: site.balancer.request("GET", "/health/ready").status == 200, "the balancer")
     for name, node in (("aaa", old), ("bbb", new), ("ccc", site.balancer)):
         body = json.dumps({"reserved_names": [name]}).encode()
         headers = {"Content-Type": "application/json"}
