@@ -141,9 +141,9 @@ class Schema:
     def describe_upgrade_paths(self, version: str) -> str:
         """The two ways to reach this program's `version` from one before `oldest_live`."""
         return (
-            f"to upgrade without downtime, first upgrade every member to "
-            f"{self.oldest_live_version}, and wait for its migration. Otherwise, stop all members, "
-            f"install {version} on each, and start them all"
+            f"to upgrade without downtime, first install {self.oldest_live_version} on every "
+            f"member, including any that runs {version}, and wait for its migration. Otherwise, "
+            f"stop all members, install {version} on each, and start them all"
         )
 
     def table(

@@ -198,7 +198,7 @@ class Membership:
         for _ in range(5):
             async with self._node.streams.meet(target, SERVICE) as (peer, reader, writer):
                 request = FetchAsReplica() if replica else Fetch()
-                self._require_supported(peer)
+                self._require_supported(peer, is_joining=True)
                 await writer.write(encode(request))
                 first = await self._wait_for_source(peer, target, reader.read()) or b""
                 reply = decode_reply(first)
@@ -334,8 +334,8 @@ class Membership:
             reply = replies[-1] = await send_request(reader, writer, request)
             return reply
 
-    def _require_supported(self, peer: Hello) -> None:
-        if reason := self._versions.unsupported_reason(peer):
+    def _require_supported(self, peer: Hello, *, is_joining: bool = False) -> None:
+        if reason := self._versions.unsupported_reason(peer, is_joining=is_joining):
             raise NotJoined(reason)
 
     def _leader_first(self) -> list[Address]:

@@ -42,10 +42,11 @@ class Versions:
         self.hellos[hello.member] = hello
         return not self.rejection_reason(hello)
 
-    def unsupported_reason(self, peer: Hello) -> str:
+    def unsupported_reason(self, peer: Hello, *, is_joining: bool = False) -> str:
         """Why a peer's program can share no cluster with this one; empty if it can.
 
-        The peer displays the text too, so it names both nodes.
+        The peer displays the text too, so it names both nodes. With `is_joining`, the peer's whole
+        cluster needs the upgrade, however current this node's own data is.
         """
         schema = self._store.schema
         if peer.schema >= schema.oldest_live:
@@ -54,7 +55,7 @@ class Versions:
         refusal = (
             f"{own.name} ({own.version}) cannot share a cluster with {peer.name} ({peer.version})"
         )
-        if self._store.schema_number >= schema.oldest_live:
+        if not is_joining and self._store.schema_number >= schema.oldest_live:
             return f"{refusal}: upgrade {peer.name} to {own.version}"
         return f"{refusal}: {schema.describe_upgrade_paths(own.version)}"
 

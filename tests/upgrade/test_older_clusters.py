@@ -1,13 +1,13 @@
 """Clusters from before the previous release: stopped upgrades work, and rolling ones are refused."""
 
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
 from hexhub import __version__
 from hexhub.schema import schema
 from tests.hexhub.packages import package
-from tests.support.members import start
+from tests.support.members import MemberNode, start
 from tests.support.node import ROOT, RunningNode
 from tests.support.polling import until
 from tests.upgrade import releases
@@ -15,7 +15,7 @@ from tests.upgrade.rolling import install, upgrade_stopped, wait_for_migration
 from tests.upgrade.saved_stores import check
 from tests.upgrade.write import fill
 
-BOTH_WAYS = (f"first upgrade every member to {releases.PREVIOUS_VERSION}", "stop all members")
+BOTH_WAYS = (f"first install {releases.PREVIOUS_VERSION} on every member", "stop all members")
 OLD_SCHEMA = releases.SCHEMAS["0.8.0"]
 
 
@@ -146,6 +146,26 @@ def test_a_lone_survivor_recovers(tmp_path):
         survivor.start()
         until(lambda: survivor.healthy_among(1), "the survivor serves")
         check(survivor)
+
+
+def test_a_refused_join_names_the_nodes_to_upgrade(tmp_path):
+    settings = {"HEXHUB_README_PICTURES": "false"}
+    with ExitStack() as stack:
+        old = MemberNode(tmp_path / "old", "old", settings, releases.check_out(releases.V0_10_0))
+        stack.callback(old.stop)
+        new = MemberNode(tmp_path / "new", "new", settings)
+        stack.callback(new.stop)
+
+        def refusal(node, target):
+            address = f"{target.name}@127.0.0.1:{target.environment['CLUSTER_PORT']}"
+            refused = node.try_command("cluster", "join", address)
+            assert refused.code == 5, refused.text
+            return refused.stderr
+
+        # Upgrading only the named member of an old cluster would take it out of service.
+        advice = refusal(new, old)
+        assert all(each in advice for each in BOTH_WAYS), advice
+        assert f"upgrade old to {__version__}" in refusal(old, new)
 
 
 @pytest.mark.parametrize("release", [releases.V0_2_0, releases.V0_10_0], ids=releases.label)
