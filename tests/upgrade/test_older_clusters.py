@@ -174,9 +174,10 @@ def test_the_cli_changes_nothing_on_an_older_node(tmp_path, release):
     try:
         node.create_user("mara")
         node.root = ROOT  # only the CLI
-        refused = node.try_command("user", "disable", "mara")
-        assert refused.code == 6
-        assert f"needs {releases.PREVIOUS_VERSION} or later" in refused.stderr
+        for command in ("user disable mara", "doctor", "cluster status --wait"):
+            refused = node.try_command(*command.split())
+            assert (refused.code, len(refused.text.splitlines())) == (6, 1), refused.text
+            assert f"needs {releases.PREVIOUS_VERSION} or later" in refused.stderr
         assert [each["disabled"] for each in node.operator("GET", "/users")] == [False]
     finally:
         node.stop()

@@ -26,6 +26,13 @@ class AccessDenied(Failed):
         super().__init__(text, ExitCode.PERMISSION_DENIED)
 
 
+class HubTooOld(Failed):
+    """The node's release is too old for this CLI, so no request can succeed."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text, ExitCode.UNAVAILABLE)
+
+
 class ConnectionFailed(Failed):
     """No complete response arrived. The request may have been executed nevertheless."""
 

@@ -6,8 +6,7 @@ import re
 from contextlib import AbstractContextManager
 
 from hexhub import OLDEST_SUPPORTED, __version__
-from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import Failed
+from hexhub.cli.common.failures import HubTooOld
 from hexhub.cli.common.transport import Request, Response, Transport
 
 
@@ -24,7 +23,7 @@ class VersionCheck:
         self._is_checked = False
 
     def open(self, request: Request) -> AbstractContextManager[Response]:
-        """Send the request. Raises Failed without sending it if the node is too old."""
+        """Send the request. Raises HubTooOld without sending it if the node is too old."""
         if not self._is_checked:
             self._check()
         return self._inner.open(request)
@@ -38,9 +37,8 @@ class VersionCheck:
         # The route is missing before 0.3.0.
         version = str(value.get("version", "")) if isinstance(value, dict) else ""
         if release_order(version) < release_order(OLDEST_SUPPORTED):
-            raise Failed(
+            raise HubTooOld(
                 f"the node runs HexHub {version or 'of an unknown version'}, and this CLI ({__version__}) needs "
-                f"{OLDEST_SUPPORTED} or later: upgrade the node, or use the CLI of its own version",
-                ExitCode.UNAVAILABLE,
+                f"{OLDEST_SUPPORTED} or later: upgrade the node, or use the CLI of its own version"
             )
         self._is_checked = True

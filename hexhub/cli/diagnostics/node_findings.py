@@ -6,11 +6,10 @@ import json
 import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from typing import Any
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import ConnectionFailed
+from hexhub.cli.common.failures import ConnectionFailed, HubTooOld
 from hexhub.cli.diagnostics import checks_trust_store
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.diagnostics.cluster_state import read_state
@@ -59,16 +58,18 @@ def _request_public_port(options: Options) -> tuple[list[Finding], list[Finding]
 
 
 def _request_list(options: Options) -> list[Finding] | None:
-    """Return None for a node that is stopped or starting."""
+    """Return None for a node that is stopped or starting. Raises HubTooOld."""
     deadline = time.monotonic() + RENEWAL_S
-    with suppress(Failed):
+    try:
         value = options.request("GET", "/findings", query={"renew": "true"})
         while value["renewing"] and time.monotonic() < deadline:
             time.sleep(POLL_S)
             value = options.request("GET", "/findings")
-        if not value["renewing"]:
-            return list(map(Finding.from_json, value["findings"]))
-    return None
+    except HubTooOld:
+        raise
+    except Failed:
+        return None
+    return None if value["renewing"] else list(map(Finding.from_json, value["findings"]))
 
 
 def run_checks(options: Options, sources: Iterable[Source], skipped: set[str]) -> Iterator[Finding]:

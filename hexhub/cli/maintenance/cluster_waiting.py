@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.common.failures import ConnectionFailed, Failed, HubTooOld, NotConnected
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Options, quote_segment
 from hexhub.formats.text.control_characters import for_terminal
@@ -90,6 +90,8 @@ def _check_safety(options: Options, wait_s: int, mirror: bool) -> dict[str, Any]
     query = {"wait": str(wait_s)} | ({"mirror": "true"} if mirror else {})
     try:
         return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
+    except HubTooOld:
+        raise
     except Failed as error:
         if error.exit_code == ExitCode.UNAVAILABLE:  # the node may be restarting
             return {"safe": False, "waiting_for": str(error)}
