@@ -1,10 +1,13 @@
-"""The previous release's CLI gets the same exit codes from a new node's control socket."""
+"""The previous release's CLI works with a new node, and the new CLI with its node."""
 
 import json
 import sys
 
 from tests.hexhub.packages import package
+from tests.ports import free_ports
+from tests.support.members import MemberNode
 from tests.support.node import ROOT, RunningNode, run
+from tests.support.polling import until
 from tests.upgrade import releases
 
 # The commands come from that release's own tree and examples. Their absolute paths move below the
@@ -82,3 +85,20 @@ def test_the_exit_codes_are_those_of_its_own_node(tmp_path, release):
     assert (tmp_path / "old/srv/hex").is_dir()
     assert list(expected.values()).count(0) > 60
     assert exit_codes(tmp_path / "new", ROOT, previous) == expected
+
+
+@releases.previous
+def test_the_new_cli_shows_why_a_node_has_not_started(tmp_path, release):
+    own, absent = free_ports(2)
+    settings = {
+        "CLUSTERING_ENABLED": "true",
+        "CLUSTER_PORT": str(own),
+        "CLUSTER_NODES": f"hub1@127.0.0.1:{own},hub2@127.0.0.1:{absent}",
+    }
+    node = MemberNode(tmp_path / "hub1", "hub1", settings, releases.check_out(release))
+    try:
+        node.root = ROOT  # only the CLI
+        reason = "waiting for 1 more node"
+        until(lambda: reason in node.try_command("cluster", "status").stdout, reason)
+    finally:
+        node.stop()
