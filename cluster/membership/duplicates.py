@@ -144,8 +144,8 @@ class Duplicates:
 async def detect_copy(opened: OpenData, streams: Streams, book: AddressBook, own: Hello) -> str:
     """At startup, why this process must not use the member's identity; empty if it may.
 
-    This also works where the peers cannot help: the original may be stopped, a sole voter elects
-    itself, and an older release accepts any process. A single node has no cluster to disturb.
+    This also works where the peers cannot help: the original may be stopped, and a sole voter
+    elects itself. A single node has no cluster to disturb.
     """
     journal, directory = opened.journal, opened.directory
     member, last_name = journal.identity.member, markers.read(directory, markers.NAME)
@@ -180,5 +180,4 @@ async def _greet(streams: Streams, address: Address | None, service: str) -> Hel
 
 
 def _is_same_process(one: Hello, other: Hello) -> bool:
-    """Older releases send no process ID, so their name and address stand in for it."""
     return (one.process, one.name, one.address) == (other.process, other.name, other.address)

@@ -1,8 +1,8 @@
 """Selects the voter that does cluster-wide work, because not every voter may have its settings.
 
-`configured` maps voters to whether they have them. An older release reports nothing, and does the
-work only while it leads. A member without a health report is never avoided and never a substitute,
-so it agrees with the others about its own assignment.
+`configured` maps voters to whether they have them. A voter that it omits does the work only while
+it leads. A member without a health report is never avoided and never a substitute, so it agrees
+with the others about its own assignment.
 """
 
 from __future__ import annotations

@@ -35,8 +35,6 @@ READ_DELAYS_S = (0.0, 0.1, 0.4)
 """Some S3-compatible servers do not return a new key immediately."""
 CONFIRM = b"confirm"
 
-_DECODE_ERRORS = DECODE_ERRORS
-
 
 class Progress(msgspec.Struct, kw_only=True):
     """The state of the copy that the leader coordinates during a migration."""
@@ -145,7 +143,7 @@ class Comparison:
                     peer.same_bucket = response.found
                     await writer.write(CONFIRM)
                     await reader.read()  # the member has the result when it closes the stream
-        except (OSError, TimeoutError, ClusterError, *_DECODE_ERRORS):
+        except (OSError, TimeoutError, ClusterError, *DECODE_ERRORS):
             if name in self.peers:
                 self.peers[name].responding = False
 
@@ -161,7 +159,7 @@ class Comparison:
         async with asyncio.timeout(PREPARE_TIMEOUT_S):
             try:
                 request = msgspec.msgpack.decode(await reader.read() or b"", type=Request)
-            except _DECODE_ERRORS:
+            except DECODE_ERRORS:
                 return
             peer = self._store(sender.name, request.report)
             if request.prepare:

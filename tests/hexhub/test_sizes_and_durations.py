@@ -176,8 +176,8 @@ def test_a_refusal_names_the_unit(inputs, texts, message):
 
 
 @pytest.mark.parametrize(("typed", "normalized"), [("1.5d", "36h"), ("60m", "1h"), ("1W", "7d")])
-def test_a_cooldown_is_sent_as_older_nodes_read_it(typed, normalized):
-    assert sent(rules_cooldown, [], "value", typed) == normalized
+def test_a_cooldown_is_normalized(typed, normalized):
+    assert cooldown(sent(rules_cooldown, [], "value", typed)) == cooldown(normalized)
     file = "rules: ['cooldown {0} a* # 60m', {{rule: cooldown {0}, reason: cooldown 60m}}]"
     lines = map(hub_config_file.rule_line, hub_config_file.read(file.format(typed)).rules)
     assert list(lines) == [

@@ -25,7 +25,6 @@ from hexhub.formats.configuration.rule_names import (
     cite,
     display_name,
     format_age,
-    normalize_age,
     stored_id,
 )
 from hexhub.formats.dependencies import lockfile
@@ -163,7 +162,7 @@ def rules_cooldown(options: Options, age: str, **values: Any) -> None:
     """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
     if problem := digit_groups.find_problem(age):
         warn(problem)
-    _add(options, kind="cooldown", value=normalize_age(age), **values)
+    _add(options, kind="cooldown", value=age, **values)
 
 
 @rules.command("retired")
@@ -306,7 +305,7 @@ def rules_test(
     --repository. Exit code 5: a release would be blocked.
     """
     extra: list[dict[str, object]] = [{"kind": "deny", "pattern": each} for each in deny]
-    extra += [{"kind": "cooldown", "value": normalize_age(cooldown)}] if cooldown else []
+    extra += [{"kind": "cooldown", "value": cooldown}] if cooldown else []
     extra += [{"kind": "retired"}] if retired else []
     extra += [{"kind": "advisory", "value": advisory}] if advisory else []
     extra += [{"kind": "licence", "value": f"deny {each}"} for each in licences]

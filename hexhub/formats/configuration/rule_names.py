@@ -21,7 +21,7 @@ NAMED = ("deny", *ALLOWING)
 REASON_SEPARATOR = " # "
 """Precedes the reason in a one-line rule."""
 AGE_MAX = 99_999
-"""Before 0.9.0, a node reads a cooldown only as up to this many `h`, `d`, `w` or `mo`."""
+"""The longest cooldown, in `h`, `d`, `w` or `mo`."""
 
 
 def display_name(id: str) -> str:
@@ -57,7 +57,10 @@ def format_age(seconds: str | None) -> str:
 
 
 def normalize_age(text: str) -> str:
-    """Rewrite a cooldown such as `1.5d` for an older node. The node reports an invalid one."""
+    """Rewrite a cooldown such as `1.5d` as `36h`. An invalid one is unchanged.
+
+    The stored digests of applied files depend on this spelling.
+    """
     hours = parse_duration(text, "h", bare=None)
     return text if hours is None or hours > AGE_MAX else format_age(str(hours * 3600))
 

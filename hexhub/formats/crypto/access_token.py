@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
@@ -23,8 +23,6 @@ ISSUER = "hexpm"
 AUDIENCE = "hexpm:api"
 ALGORITHM = "ES256"
 PURPOSE = "access tokens"
-CLOCK_SKEW = timedelta(seconds=30)
-"""How far `nbf` is backdated. Only members before 0.8.0 read that claim, and they require it."""
 LENGTH_MAX = 4096
 """In characters. `scope_claim` keeps issued tokens below this limit."""
 SCOPES_LENGTH_MAX = 2000
@@ -66,7 +64,6 @@ class TokenKey:
                 "sub": claims.subject,
                 "jti": claims.jti,
                 "iat": int(now.timestamp()),
-                "nbf": int((now - CLOCK_SKEW).timestamp()),
                 "exp": math.ceil(claims.expires_at.timestamp()),
                 "scope": scope_claim(claims.scopes),
             },
@@ -102,7 +99,6 @@ def _validate_claims(claims: dict[str, object], now: datetime | None) -> Claims:
         raise Malformed("access token: claims are missing")
     if type(expires) is not int:
         raise Malformed("access token: exp is missing")
-    # The hub never postdates a token, so `nbf` could only reveal that this clock is slow.
     if now is not None and expires <= now.timestamp():
         raise Malformed("access token: expired")
     try:

@@ -97,7 +97,7 @@ class HeaderRelay:
             max_age = min(PEER_MAX_AGE, self._age_of_keys(cache.now()))
             copy = await cache.revalidate(copy.row, policy, peer_max_age=max_age)
         if copy.state != "stale" and self._is_due(copy.row):
-            # The responsible member runs an earlier release, or lacks the headers too.
+            # The responsible member lacks the headers too.
             copy = await cache.revalidate(copy.row, policy, peer_max_age=None)
         if copy.state == "stale":
             await self._copy_from_peers(copy.row, only_responsible=False)

@@ -1,6 +1,6 @@
 """Converts between release facts and the flags that 0.4.0 stores in a registry entry's cache row.
 
-A 0.4.0 member enforces only `CachedFile.retained`, so every new row still has it.
+New rows still have `CachedFile.retained`, because exports and the package facts read it.
 """
 
 from __future__ import annotations

@@ -12,7 +12,6 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 
 QUERY = {"skip_copy": bool, "wait": str | None, "sources": str | None}
-"""These are query parameters, because a member that runs 0.3.0 rejects unknown body fields."""
 WAIT_MAX_S = 3600
 ROLE_WAIT_S = 2
 """The default for promotions and demotions, whose callers repeat the request."""
