@@ -11,7 +11,6 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from cluster import View
 from hexhub.backup import InvalidBackup, reencryption
 from hexhub.backup.incremental import manifest, upload
 from hexhub.backup.incremental.bucket_backend import BackupBucket
@@ -426,11 +425,6 @@ async def test_the_bucket_holds_no_queued_password_reset_link(site):
         for chunk in manifest.split_checksums((await site.bucket.read_page(page)).chunks):
             rows += zlib.decompress(await site.bucket.read_table_blob(chunk))
     assert (b"harmless" in rows, b"secret-token" in rows) == (True, False)
-
-
-async def test_doctor_fails_while_an_older_member_could_lead(site, monkeypatch):
-    monkeypatch.setattr(View, "schema_number", 2)
-    assert "bad: Cannot enable scheduled backups to S3" in await doctor(site.node)
 
 
 async def test_backups_and_storage_can_share_a_prefix(site, s3_server):

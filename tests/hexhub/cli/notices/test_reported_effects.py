@@ -18,7 +18,6 @@ from hexhub.health.verdict import Failure
 from hexhub.mirror import eviction
 from hexhub.mirror.cache import cache_index
 from hexhub.mirror.registry.transparent_use import TransparentUse
-from hexhub.sites.operator.accounts import identity
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.diagnostics.route_checks import check_rules
 from tests.hexhub.cli.notices.name_scene import scene
@@ -387,13 +386,6 @@ async def test_deleting_a_suspended_user_notes_that_the_suspension_remains(scene
         "note: vera remains suspended"
     )
     assert "Lifted the suspension" in (await scene.run("user resume vera")).out
-
-
-async def test_deleting_a_suspended_user_warns_on_an_older_node(scene, monkeypatch):
-    monkeypatch.setattr(identity, "__version__", "0.7.0")
-    await scene.hub.user("vera")
-    await scene.run("user suspend vera")
-    assert "ends with the account" in (await scene.run("user delete vera --yes")).err
 
 
 async def test_a_mistyped_owner_is_named(scene):

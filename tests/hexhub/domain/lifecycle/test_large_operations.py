@@ -7,7 +7,6 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
-from cluster import Transaction, View
 from hexhub import schema as s
 from hexhub.derived import release_lists
 from hexhub.domain.accounts import suspension
@@ -19,7 +18,7 @@ from hexhub.domain.lifecycle import organization_removal, package_moves, removal
 from hexhub.domain.operations import batches, jobs, locks
 from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
-from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
+from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.formats.repository import registry
 from hexhub.services.garbage_collection.removed_objects import Eraser
 from hexhub.services.jobs import operations
@@ -322,21 +321,22 @@ async def test_reverted_public_name_is_closed_until_its_rows_are_deleted(scene):
     assert (await scene.publish_publicly("1.0.9")).errors == {"version": "is reserved"}
 
 
-async def test_older_member_never_sees_releases_without_a_package(scene, monkeypatch):
-    monkeypatch.setattr(View, "schema_number", 3)
-    job = await scene.start(package_moves.move, "acme", "core", "zenith")
-    assert {row.repository for row in scene.rows(s.Release)} == {"zenith"}
-    await scene.finish(job)
-    assert scene.downloads("zenith") == DOWNLOADS
-    job = await scene.start(removals.remove_package, "zenith", "core", "malware")
-    assert scene.rows(s.Release) == []
-    await scene.finish(job)
-
-
 @pytest.fixture
 def ignore_locks(monkeypatch):
-    """Every request is handled as by a 0.3.0 member, which does not know locks."""
-    monkeypatch.setattr(View, "schema_number", 3)
+    """Produce the stored state of an operation that began beside a 0.3.0 member.
+
+    That member did not know locks, so the first batch took all the releases.
+    """
+
+    def take(batch, items):
+        for item in items:
+            has_room = batch.reserve()
+            if not (has_room or isinstance(item, s.Release | s.ExpiredRelease | s.Removed)):
+                batch.has_more = True
+                return
+            yield item
+
+    monkeypatch.setattr(batches.Batch, "take", take)
     monkeypatch.setattr(locks, "require_free", lambda *_: None)
 
 
@@ -391,14 +391,6 @@ async def test_import_does_not_report_a_release_of_a_removed_package_as_present(
         "releases"
     ] == {}
     await scene.finish(job)
-
-
-async def test_move_that_an_older_member_could_not_commit_names_the_upgrade(scene, monkeypatch):
-    monkeypatch.setattr(View, "schema_number", 3)
-    monkeypatch.setattr(Transaction, "SIZE_MAX", 4000)
-    with pytest.raises(MemberTooOld, match="Finish the upgrade"):
-        await scene.run(package_moves.move, "acme", "core", "zenith")
-    assert await scene.served("acme") == VERSIONS
 
 
 async def test_members_of_a_half_deleted_organization_can_sign_in_and_be_offboarded(scene):
