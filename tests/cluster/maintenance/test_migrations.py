@@ -357,7 +357,7 @@ async def test_a_cluster_migrates_once_after_the_last_member_is_upgraded(
     await nodes[2].close()
     with pytest.raises(SchemaTooNew, match="schema 2, this program knows 1: start the newer"):
         await members.open("c", schema=first)
-    with pytest.raises(NotJoined, match=r"schema 2, d .* at 1: run the same version"):
+    with pytest.raises(NotJoined, match=r"schema 2, d .* at 1: upgrade d"):
         await members.join("d", nodes[0], schema=first)
 
 

@@ -497,6 +497,6 @@ async def test_a_join_with_a_wrong_secret_name_or_schema_is_refused(
     else:
         newer = await members.open("newer", schema=Schema(number=2))
         b = await members.open("b")
-        with pytest.raises(NotJoined, match="run the same version"):
+        with pytest.raises(NotJoined, match="upgrade b"):
             await b.join(newer.address)
     await b.store.barrier()
