@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from hexhub.domain.rules import release_facts
 from hexhub.errors import HubError, NotFound, Unreachable
@@ -33,6 +33,11 @@ class HostedCopies:
         self._upstream = upstream
         self._files = files
 
+    @property
+    def is_offline(self) -> bool:
+        """Whether the node is configured as offline. Unlike a pause, that never ends."""
+        return self._upstream.settings.offline and not self._upstream.settings.paused
+
     async def are_copies(self, name: str, checksums: Mapping[str, bytes]) -> bool:
         """Whether the upstream has each of these versions, byte for byte. Raises HubError."""
         with suppress(NotFound):
@@ -44,11 +49,26 @@ class HostedCopies:
 
     async def is_copy(self, name: str, release: wire.RegistryRelease) -> bool:
         """Like `are_copies` for one release, but a cached entry suffices. Raises HubError."""
-        row = self._index.get(entry_path(name))
-        entry = await self._files.read_package(row) if row else None
-        if (checksum := checksum_of(entry, release.version)) or self._upstream.settings.offline:
+        if (checksum := await self._cached_checksum(name, release.version)) or self.is_offline:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
+
+    async def stale_since(self, name: str, release: wire.RegistryRelease) -> datetime | None:
+        """The time of the lists, if they are outdated and the release may be a copy.
+
+        Call it after `add_upstream_flags`, which revalidates them. Raises HubError.
+        """
+        row, freshness = self._index.get("versions"), self._cache.freshness
+        if row is None or freshness.age(row) < 2 * LISTS_MAX_AGE:
+            return None
+        listed = await self._cached_listing(name)
+        if listed is None or release.version not in listed.versions:
+            return None
+        is_fork = await self._cached_checksum(name, release.version) not in (
+            None,
+            release.outer_checksum,
+        )
+        return None if is_fork else freshness.validated_at(row)
 
     async def add_upstream_flags(
         self, hosted: wire.RegistryPackage, *, needs_lists: bool
@@ -62,7 +82,7 @@ class HostedCopies:
         listed = await self._listed(name, needs_lists)
         if listed is None or release.version not in listed.with_advisories | listed.retired:
             return hosted
-        if self._upstream.settings.offline and not self._index.get(entry_path(name)):
+        if self.is_offline and not self._index.get(entry_path(name)):
             return hosted  # no retry could complete the check
         entry = await self._entry(name)
         for original in entry.releases:
@@ -81,12 +101,19 @@ class HostedCopies:
         except NotFound:
             pass  # an upstream without lists would never complete the check
         except (HubError, TimeoutError):
-            if needs_lists and not (settings.offline or self._index.get("versions")):
+            if needs_lists and not (self.is_offline or self._index.get("versions")):
                 raise Unreachable("the upstream's lists are unavailable") from None
+        return await self._cached_listing(name)
+
+    async def _cached_listing(self, name: str) -> ListedPackage | None:
         with suppress(HubError):
             if (lists := await self._files.cached_lists()) is not None:
                 return lists.package(name)
         return None
+
+    async def _cached_checksum(self, name: str, version: str) -> bytes | None:
+        row = self._index.get(entry_path(name))
+        return checksum_of(await self._files.read_package(row) if row else None, version)
 
     async def _entry(self, name: str) -> wire.RegistryPackage:
         files = self._files

@@ -131,7 +131,7 @@ class LockCheck:
         if stale := {
             each: at
             for each in releases
-            if (at := facts[each].as_of) and each.organization == PUBLIC
+            if (at := facts[each].as_of) and (each.organization == PUBLIC or facts[each].own)
         }:
             with self._store.view() as view:
                 later = _transferred_at(view)
@@ -324,12 +324,21 @@ class LockCheck:
         try:
             async with asyncio.timeout(self._timings.lock_check_s):
                 flagged = await copies.add_upstream_flags(
-                    facts.package, needs_lists=is_public and facts.clash == "unchecked"
+                    facts.package, needs_lists=is_public or facts.clash == "exists"
                 )
                 inherited = (
                     stored if stored and await copies.is_copy(locked.name, facts.release) else ()
                 )
-            loaded = replace(facts, clash=None, flagged=flagged, inherited=inherited)
+                as_of = await copies.stale_since(locked.name, facts.release)
+            loaded = replace(
+                facts,
+                clash=None,
+                flagged=flagged,
+                inherited=inherited,
+                stale=as_of is not None,
+                as_of=as_of,
+                is_offline=copies.is_offline,
+            )
             found[locked] = self._remember(locked, loaded)
         except (HubError, TimeoutError):
             found[locked] = replace(facts, not_checked=OUTAGE)
@@ -422,14 +431,13 @@ async def _from_status(
     )
     failure = mirror.releases.signature_failure(status)
     is_incomplete = bool(failure) or is_unchecked or is_contradicted or state is State.UNDETERMINED
-    settings = mirror.upstream.settings
     return RegistryFacts(
         package,
         status.release if is_present else None,
         not_checked=OUTAGE if is_incomplete else None,
         stale=status.stale,
         as_of=status.as_of if status.stale else None,
-        is_offline=settings.offline and not settings.paused,
+        is_offline=mirror.names.hosted_copies.is_offline,
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,

@@ -8,6 +8,7 @@ from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
 
 LOCK = mix_lock({"oak": "1.0.0"})
+COPY_LOCK = mix_lock({"acme/oak": "1.0.0"})
 
 
 @pytest.fixture
@@ -40,16 +41,44 @@ async def test_an_offline_hub_passes_and_prints_the_date_of_its_data(world):
     assert (report.status, f"after {day}" in report.body.decode()) == (200, True)
 
 
-@pytest.mark.parametrize("is_identical", [True, False])
-async def test_only_an_identical_private_copy_has_the_advisories(world, is_identical):
-    node = await world.start("hub")
+async def publish_copy(world, node, is_identical=True):
     mara = await node.hub.user("mara")
     await node.hub.organization("acme", mara)
     await node("package", "allow", "acme/oak")
     original = world.upstream.files["/tarballs/oak-1.0.0.tar"]
     body = original if is_identical else package("oak", description="A fork")
     assert (await mara.publish(body, repository="acme")).status == 201
+    return mara
+
+
+@pytest.mark.parametrize("is_identical", [True, False])
+async def test_only_an_identical_private_copy_has_the_advisories(world, is_identical):
+    node = await world.start("hub")
+    mara = await publish_copy(world, node, is_identical)
     world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
     await world.advance(minutes=10)
     await poll(node)
     assert await gate(mara, "acme/oak", "1.0.0") == {"advisory" if is_identical else "passed"}
+
+
+@pytest.mark.parametrize(("is_identical", "status"), [(True, 503), (False, 200)])
+async def test_a_private_copy_is_unconfirmed_after_a_day(world, is_identical, status):
+    node = await world.start("hub")
+    mara = await publish_copy(world, node, is_identical)
+    assert await gate(mara, "oak", "1.0.0") == await gate(mara, "acme/oak", "1.0.0") == {"passed"}
+    await node("mirror", "pause")
+    await world.advance(hours=23)
+    assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 200
+    await world.advance(hours=2)
+    assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == status
+
+
+@pytest.mark.parametrize("has_lists", [True, False])
+async def test_a_pause_does_not_hide_the_advisory_of_a_private_copy(world, has_lists):
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    node = await world.start("hub")
+    mara = await publish_copy(world, node)
+    if has_lists:
+        assert (await mara.get("/repo/versions")).status == 200
+    await node("mirror", "pause")
+    assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 503
