@@ -1,4 +1,4 @@
-"""Scans a tarball for secrets during publishing."""
+"""Scans an upload for secrets during publishing."""
 
 from __future__ import annotations
 
@@ -13,10 +13,17 @@ from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.secret_scans import RunningScan
 from hexhub.errors import Invalid
+from hexhub.formats.crypto.checksum import Buffer
+from hexhub.formats.packages import docs_archive
 from hexhub.hub import Hub
 from hexhub.sandbox.secret_scan.scanner import Pieces, ScanResult
+from hexhub.sandbox.secret_scan.search import FileScanner
 from hexhub.schema import SecretScan
-from hexhub.services.security_checks.secret_scans import with_live_keys, with_result
+from hexhub.services.security_checks.secret_scans import (
+    stored_findings,
+    with_live_keys,
+    with_result,
+)
 from hexhub.storage import Spooled
 
 PIECE = 256 << 10
@@ -111,6 +118,30 @@ class ScannedUpload:
         if not row.found:
             return f"the files were not scanned for secrets: {row.why_not}"
         return f"possible secrets found: {secret_scans.summarize(row.found)}"
+
+
+def check_docs(data: Buffer) -> ScanResult:
+    """Validate a docs archive, and collect its possible API keys in that pass. Raises Malformed.
+
+    The detection rules do not apply, because documentation is full of example credentials.
+    """
+    scanner = FileScanner(keys_only=True)
+    docs_archive.check(data, scanner.scan_file)
+    scanner.finish()
+    return ScanResult(candidates=scanner.candidates.by_file)
+
+
+async def refuse_active_keys(hub: Hub, repository: str, package: str, scanned: ScanResult) -> None:
+    """Raise Invalid if a candidate is an active key, unless the package's scan is off."""
+    with hub.store.view() as view:
+        mode = publishing_rules.secret_scan(
+            view, repository, package, hub.access_settings.secret_scan
+        )
+    if mode == "off":
+        return
+    scanned = await with_live_keys(hub.store, hub.secret_hash, scanned, hub.now())
+    if scanned.found:
+        raise Invalid({"files": secret_scans.blocked_message(stored_findings(scanned))})
 
 
 @contextmanager

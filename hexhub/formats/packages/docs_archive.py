@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from hexhub.errors import Malformed
@@ -20,6 +21,9 @@ __all__ = ["ARCHIVE_SIZE_MAX", "CONTENTS_SIZE_MAX", "DocsArchive", "check"]
 
 INDEX = "index.html"
 
+FileReader = Callable[[str, Iterable[bytes | memoryview]], None]
+"""Receives the path and the content of a file."""
+
 
 @dataclass(frozen=True, slots=True)
 class DocsArchive:
@@ -34,24 +38,25 @@ class DocsArchive:
     files: tuple[ArchiveEntry, ...]
 
 
-def check(data: Buffer) -> DocsArchive:
+def check(data: Buffer, read_file: FileReader | None = None) -> DocsArchive:
     """Validate a documentation archive without holding its pages in memory. Raises Malformed."""
     with memoryview(data) as view:
         try:
-            return _check_view(view)
+            return _check_view(view, read_file)
         except Malformed as error:
             problem = str(error)
     # Raise a new error: the original traceback references the view, which prevents closing an mmap.
     raise Malformed(problem)
 
 
-def _check_view(view: memoryview) -> DocsArchive:
+def _check_view(view: memoryview, read_file: FileReader | None) -> DocsArchive:
     if len(view) > ARCHIVE_SIZE_MAX:
         raise Malformed("too big")
     tree = FileTree()
     tar = inflate([view], size_max=tar_size_max(), too_big="too big (uncompressed)")
-    for _ in tree.read(tar):
-        pass
+    for entry, pieces in tree.read(tar):
+        if read_file is not None and entry.type == "regular":
+            read_file(entry.path, pieces)
     if not any(entry.path == INDEX and entry.type == "regular" for entry in tree.entries):
         is_nested = any(entry.path.endswith(f"/{INDEX}") for entry in tree.entries)
         hint = " at the root; archive the directory's content, as in: tar -czf docs.tgz -C doc ."

@@ -70,14 +70,19 @@ def row_of(release: Release, result: ScanResult, now: datetime) -> SecretScan:
     )
 
 
+def stored_findings(result: ScanResult) -> tuple[SecretFinding, ...]:
+    """Convert a scan's findings to their stored form."""
+    return tuple(
+        SecretFinding(file=each.file, line=each.line, kind=each.kind, key=each.key)
+        for each in result.found
+    )
+
+
 def with_result(row: SecretScan, result: ScanResult, now: datetime) -> SecretScan:
     """Return a copy of the row with a new scan result."""
     return msgspec.structs.replace(
         row,
-        found=tuple(
-            SecretFinding(file=each.file, line=each.line, kind=each.kind, key=each.key)
-            for each in result.found
-        ),
+        found=stored_findings(result),
         ignore=result.ignore,
         ignored=result.ignored,
         why_not=result.why_not,

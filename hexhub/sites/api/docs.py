@@ -6,11 +6,11 @@ from functools import partial
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.actions import secret_scanning
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import approvals, releases
 from hexhub.errors import NotFound
 from hexhub.formats.configuration.rate_limits import PUBLISH
-from hexhub.formats.packages import docs_archive
 from hexhub.http import bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -53,7 +53,8 @@ async def publish(call: Call) -> StreamResponse:
         permissions.require_owner(view, call.actor, repository(call), path["name"], "maintainer")
         approvals.find_any(view, call.viewer, repository(call), path["name"], path["version"])
     async with bodies.spool_upload(call) as spooled:
-        await parse_in_thread(call, spooled, docs_archive.check)
+        scanned = await parse_in_thread(call, spooled, secret_scanning.check_docs)
+        await secret_scanning.refuse_active_keys(hub, repository(call), path["name"], scanned)
         release = await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             approvals.publish_docs,

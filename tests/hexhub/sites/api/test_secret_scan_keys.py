@@ -10,7 +10,7 @@ from hexhub.services.security_checks.secret_scans import LIVE_KEY
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.sites.api.example_secrets import PASSWORD, WITH_SECRET
-from tests.support.packages import tarball
+from tests.support.packages import docs_archive, tarball
 
 SETTINGS = "/api/orgs/acme/publishing"
 
@@ -99,6 +99,20 @@ async def test_an_active_key_is_refused_where_the_scan_only_warns(mara):
     refused = await publish(mara, {"notes": (await new_key(mara)).encode()})
     assert f"{LIVE_KEY} in notes" in refused.errors["files"]
     assert (await publish(mara, WITH_SECRET)).status == 201
+
+
+async def test_documentation_with_an_active_key_is_refused(mara):
+    await mara.request("PATCH", SETTINGS, json={"secret_scan": "warn"})
+    await publish(mara, {"a": b"a"})
+    key, path = await new_key(mara), "/api/repos/acme/packages/core/releases/1.0.0/docs"
+    pages = {"index.html": b"<h1>Core</h1>", "ci.html": b"x\n" * 600_000 + key.encode()}
+    archive = docs_archive(pages | WITH_SECRET)
+    message = (await mara.post(path, data=archive)).errors["files"]
+    assert f"{LIVE_KEY} in ci.html, line 600001" in message
+    assert key not in message
+    assert (await mara.get(path)).status == 404
+    await mara.delete("/api/keys/laptop")
+    assert (await mara.post(path, data=archive)).status == 201
 
 
 async def test_doctor_reports_a_published_key_until_it_is_revoked(node, mara):
