@@ -18,7 +18,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration import mail_server
-from hexhub.monitoring.findings.cluster import REACH, describe_clock
+from hexhub.monitoring.findings.cluster import REACH, describe_clock, mail_action
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.runtime.outbound.proxies import proxy_for
 
@@ -130,7 +130,7 @@ def check_smtp(config: Config) -> Iterator[Finding]:
     if failed is None:
         yield Finding("mail", "ok", f"{server.host} is reachable")
     else:
-        action = "smtp_encryption" if "does not offer STARTTLS" in failed else ""
+        action = mail_action(failed)
         yield Finding("mail", "bad", f"{server.host}: {failed}", "check HEXHUB_SMTP_URL", action)
 
 

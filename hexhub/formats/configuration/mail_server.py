@@ -12,6 +12,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.configuration import booleans
 from hexhub.formats.network import ip_addresses
 
+LACKS_STARTTLS = "the server does not offer STARTTLS"
 OPTIONS = ("tls", "verify", "ca")
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
+from hexhub.formats.configuration.mail_server import LACKS_STARTTLS
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
@@ -81,7 +82,15 @@ def check_cluster(state: dict[str, Any]) -> Iterator[Finding]:
         if each["work"] in LOGINS and not each["isolated"]:
             about, effect, fix = LOGINS[each["work"]]
             message = for_terminal(f"{effect}: {each['problem']}")
-            yield Finding(about, "bad", message, fix, members=finding.members, cause=finding.cause)
+            yield Finding(
+                about,
+                "bad",
+                message,
+                fix,
+                mail_action(message),
+                members=finding.members,
+                cause=finding.cause,
+            )
             continue
         if finding.cause == "upstream_refuses":  # no circuit opens, and waiting does not help
             message, fix = for_terminal(each["problem"]), UNBLOCK
@@ -90,6 +99,11 @@ def check_cluster(state: dict[str, Any]) -> Iterator[Finding]:
     for name in state.get("unchecked_members", ()):
         problem, fix = "its dependencies were not checked in time", f"run `hexhub doctor` on {name}"
         yield Finding(f"member {name}", "note", problem, fix, members=(name,), is_unchecked=True)
+
+
+def mail_action(problem: str) -> str:
+    """Return the upgrade action that resolves a failure to send email, or an empty string."""
+    return "smtp_encryption" if LACKS_STARTTLS in problem else ""
 
 
 def problem_findings(state: dict[str, Any]) -> Iterator[Finding]:

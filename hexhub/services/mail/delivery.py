@@ -9,7 +9,7 @@ from email.message import EmailMessage
 import aiosmtplib
 
 from hexhub.domain.core.mail_queue import Failure
-from hexhub.formats.configuration.mail_server import MailServer
+from hexhub.formats.configuration.mail_server import LACKS_STARTTLS, MailServer
 from hexhub.runtime.outbound import trust_store
 
 TIMEOUT_S = 30.0
@@ -19,7 +19,7 @@ ENHANCED = re.compile(r"\b5\.\d{1,3}\.\d{1,3}\b")
 BAD_RECIPIENT_CODES = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"})
 """RFC 3463 status codes for an invalid or disabled recipient address."""
 NO_STARTTLS = (
-    "connection failed: the server does not offer STARTTLS. Enable it there, use smtps://, or to "
+    f"connection failed: {LACKS_STARTTLS}. Enable it there, use smtps://, or to "
     "send the password and the email unencrypted, add ?tls=no to HEXHUB_SMTP_URL"
 )
 SENDER_ERROR = re.compile(r"relay|sender|rcpthosts|not verified|authenticat", re.I)
