@@ -20,8 +20,10 @@ from hexhub.domain.projects import projects
 from hexhub.domain.projects.lock_findings import (
     LEVELS,
     NO_ACCESS,
+    NO_UPSTREAM,
     OTHER_REPOSITORY,
     OUTAGE,
+    UNCONFIRMED,
     CheckedRelease,
     Finding,
 )
@@ -114,7 +116,9 @@ def record_findings(
             known=tuple(sorted(retained | named.keys()))[:KNOWN_MAX],
             days=days,
             own_days=own_days,
-            incomplete=bool(unchecked),
+            incomplete=any(
+                each.not_checked in (OUTAGE, UNCONFIRMED, NO_UPSTREAM) for each in results
+            ),
             checked_at=now,
         )
     )

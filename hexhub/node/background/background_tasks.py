@@ -92,7 +92,11 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield sso_reminders.task(store, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(
-        hub.node, lambda: hub.lock_check, hub.clock, hub.upstreams.uncheckable_files
+        hub.node,
+        lambda: hub.lock_check,
+        hub.clock,
+        hub.upstreams.uncheckable_files,
+        has_upstream=config.upstream_enabled,
     ).tasks()
     yield missing_administrators.task(store, config.admin_email, now)
     webhooks = _hook_sender(hub, config)

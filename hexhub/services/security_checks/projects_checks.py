@@ -77,7 +77,11 @@ class ProjectChecks:
         check: Callable[[], LockChecker],
         clock: Clock,
         uncheckable_files: Callable[[], set[str]] = set,
+        *,
+        has_upstream: bool = True,
     ) -> None:
+        self._has_upstream = has_upstream
+        """Without one, a retry cannot complete a check."""
         self._find_uncheckable = uncheckable_files
         self._uncheckable: set[str] = set()
         self._node = node
@@ -161,7 +165,7 @@ class ProjectChecks:
             old = [
                 (row.organization, row.project, row.ref)
                 for row in view.scan(ProjectFindings)
-                if row.incomplete or row.checked_at + CHECK_EVERY <= now
+                if (row.incomplete and self._has_upstream) or row.checked_at + CHECK_EVERY <= now
             ]
         await self._check_each(old)
 

@@ -82,3 +82,20 @@ async def test_a_pause_does_not_hide_the_advisory_of_a_private_copy(world, has_l
         assert (await mara.get("/repo/versions")).status == 200
     await node("mirror", "pause")
     assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 503
+
+
+@pytest.mark.parametrize("has_upstream", [True, False])
+async def test_the_project_list_marks_an_unconfirmed_or_unchecked_release(world, has_upstream):
+    node = await world.start("hub", upstream_enabled=str(has_upstream))
+    mara = await node.hub.user("mara")
+    await node.hub.organization("acme", mara)
+
+    async def is_incomplete():
+        await mara.put("/api/orgs/acme/projects/shop/lock", data=LOCK)
+        return (await mara.get("/api/orgs/acme/projects")).value[0]["incomplete"]
+
+    if has_upstream:
+        assert not await is_incomplete()
+        await node("mirror", "pause")
+        await world.advance(hours=25)
+    assert await is_incomplete()
