@@ -95,6 +95,7 @@ def test_a_refused_rolling_upgrade_loses_nothing(tmp_path, outcome):
         refusal = f"{first.name} ({__version__}) cannot share a cluster with {last.name} (0.8.0)"
         for node in (first, last):
             until(lambda n=node: refusal in n.try_command("cluster", "status").text, refusal)
+        assert "0.8.0 can still open it" in first.try_command("cluster", "status").text
         waited = first.try_command("cluster", "status", "--wait", "--timeout", "1")
         assert (waited.code, BOTH_WAYS[0] in waited.text) == (6, True), waited.text
         last.must_publish(package("meanwhile"), key)

@@ -69,6 +69,9 @@ def check_schema(state: dict[str, Any]) -> Finding:
             message += f"; the oldest release that can open it is {oldest}"
         return Finding("schema", "ok", message)
     pending = f"{stored}; the migration to schema {migration['target_schema']}"
+    if not state["quorum"] and state.get("state") == "unmigrated":  # older members cannot form one
+        message = f"{pending} waits for a quorum of upgraded voters; {oldest} can still open it"
+        return Finding("schema", "note", message, "finish the upgrade, or roll this node back")
     if not state["quorum"]:  # the other members may have migrated without this one
         message = f"{pending} has not reached this node, which has no quorum"
         return Finding(
