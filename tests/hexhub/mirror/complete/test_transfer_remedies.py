@@ -1,10 +1,12 @@
 """The printed command closes every gap without a full transfer."""
 
 import os
+import re
 import shlex
 import tarfile
 from datetime import UTC, datetime, timedelta
 from hashlib import sha512
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -16,10 +18,11 @@ from hexhub.schema import MirrorTransfer
 from hexhub.sites.web.common.formatting import finding_text
 from tests.hexhub.mirror.complete.fills import RELEASES, configure, follow, offered
 from tests.hexhub.mirror.read_ahead.walks import output, request
-from tests.hexhub.mirror.release_checks import add_rules
 from tests.support.packages import tarball
 
 pytestmark = pytest.mark.extended
+
+GUIDE = Path(__file__).parents[4] / "docs/air-gap.md"
 
 
 @pytest.fixture
@@ -48,6 +51,13 @@ def extract_without(file, path):
     return "media"
 
 
+def scanner_hit_commands(name, version):
+    """Return the guide's commands for the connected hub."""
+    section = GUIDE.read_text("utf-8").split("### Withhold a file")[1].split("\n#")[0]
+    text = section.replace("left_pad", name).replace("1.0.0", version)
+    return [shlex.split(each) for each in re.findall(r"\$ hexhub (.+)", text)]
+
+
 async def close_gap(world, node, offline):
     """Run the printed command, import its file, and return that command."""
     await offline("doctor")
@@ -65,10 +75,10 @@ async def test_a_withheld_batch_of_the_first_transfer_is_resent(
     world, node, offline, number, index
 ):
     await export(world, node, "first.tar", "--format", number)
-    media = extract_without("first.tar", path := "tarballs/elm-1.1.0.tar")
+    media = extract_without("first.tar", "tarballs/elm-1.1.0.tar")
     assert (await offline("mirror", "import", media)).code == 1
-    await add_rules(node, "deny elm == 1.1.0")
-    await output(node, "evict", "--path", path, "--yes")
+    for words in scanner_hit_commands("elm", "1.1.0"):
+        assert (await node(*words)).code == 0
     resend = (await close_gap(world, node, offline)).split()[3]
     assert await offered(offline) == RELEASES | {"elm": ["1.0.0"]}
 
