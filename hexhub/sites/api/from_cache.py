@@ -84,11 +84,13 @@ async def is_current(
 async def update(
     hub: Hub, mirror: Mirror, name: str, version: str | None, stored: Object
 ) -> Object:
-    """Apply the cached entry to a stored response. Raises NotFound for a removed release."""
+    """Apply the cached entry to a stored response. Raises NotFound after a removal."""
     known = await _known(mirror, name)
     if version in known.removed or (version and known.entry and version not in known.releases):
         raise NotFound
     if not known.releases:
+        if known.removed and not _lists_others(stored, known):
+            raise NotFound
         return stored
     if version is not None:
         retirement = to_release_row(name, known.releases[version], None, hub.now()).retirement
@@ -96,6 +98,23 @@ async def update(
     releases = sorted(known.releases.values(), key=lambda e: sort_key(e.version), reverse=True)
     value = _package(hub, name, releases)
     return stored | value | {"configs": _configs(name, name, value)}
+
+
+def _lists_others(stored: Object, known: KnownPackage) -> bool:
+    """Whether a response has a release that was not removed, as when only the entry was evicted."""
+    with suppress(msgspec.ValidationError):
+        found = msgspec.convert(stored, _Stored)
+        return any(e.version and e.version not in known.removed for e in (found, *found.releases))
+    return False
+
+
+async def update_search(hub: Hub, mirror: Mirror, stored: list[Object]) -> list[Object]:
+    """Apply the cached entries to an earlier search page, and omit removed packages."""
+    found = []
+    for each in stored:
+        with suppress(NotFound):
+            found.append(await update(hub, mirror, str(each["name"]), None, each))
+    return found
 
 
 def _configs(name: str, app: str, package: Object) -> object:

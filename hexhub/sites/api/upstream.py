@@ -212,8 +212,7 @@ async def fill_search_page(
             listed = found.packages[start : start + room]
             if not found.unavailable:
                 return listed, {}
-            update = partial(from_cache.update, call.hub, mirror)
-            return [await update(str(e["name"]), None, e) for e in listed], {"X-Cache": "STALE"}
+            return await from_cache.update_search(call.hub, mirror, listed), {"X-Cache": "STALE"}
     return await from_cache.search(call.hub, mirror, text, offset, room), {ORIGIN: "cache"}
 
 

@@ -132,6 +132,19 @@ async def test_a_stored_response_hides_no_later_change(world, node, fail, change
             assert bool(release.value["retirement"]) == (change == "retirement")
 
 
+async def test_a_removed_package_is_not_revived_by_earlier_responses(world, node, fail):
+    world.upstream.files["/api/packages"] = json.dumps([await store(world, node)]).encode()
+    assert len((await request(node, SEARCH)).value) == 1
+    for version in list(world.upstream.releases("ash")):
+        world.upstream.remove("ash", version)
+    await follow(world, node, days=1)
+    await follow(world, node, minutes=10)
+    fail()
+    get = node.hub.nobody.get
+    assert [(await get(path)).status for path in (ASH, RELEASE)] == [404, 404]
+    assert (await get(SEARCH)).value == []
+
+
 async def test_an_earlier_search_hides_no_later_release(world, node):
     world.upstream.files["/api/packages"] = b'[{"name": "ash", "latest_version": "1.1.0"}]'
     await request(node, SEARCH)
