@@ -150,6 +150,8 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
     Raises NotFound, Invalid, Malformed and the mirror's errors.
     """
     pinned = name, (requirement or "").removeprefix("==").strip()
+    option = "" if mirror.upstream.name == PUBLIC else f" --upstream {mirror.upstream.name}"
+    omissions: dict[str, str] = {}
 
     async def load(name: str) -> list[wire.RegistryRelease]:
         if mirror.names.source(name) is PackageSource.HOSTED:
@@ -170,10 +172,15 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
         if name == pinned[0] and pinned[1] in blocked and verdicts.blocked[pinned[1]].is_assumed:
             await mirror.verdicts.require_allowed(known, pinned[1])  # reads its own license
             blocked.remove(pinned[1])
+        if any(verdicts.blocked[each].is_assumed for each in blocked):
+            omissions[name] = (
+                f"a rule omits releases of {name} whose license is assumed from another release. "
+                f"To check one, run `hexhub mirror add {name}@VERSION{option}`"
+            )
         releases = known.entry.releases if known.entry else ()
         return [each for each in releases if each.version not in blocked]
 
-    return await version_solver.solve(name, requirement, load, mirror.upstream.name)
+    return await version_solver.solve(name, requirement, load, mirror.upstream.name, omissions.get)
 
 
 async def wait_for_download(

@@ -23,18 +23,27 @@ _Constraints = dict[str, tuple[tuple[str, Requirement], ...]]
 
 
 async def solve(
-    name: str, requirement: str | None, load: Load, repository: str = PUBLIC
+    name: str,
+    requirement: str | None,
+    load: Load,
+    repository: str = PUBLIC,
+    explain: Callable[[str], str | None] = lambda name: None,
 ) -> dict[str, str]:
-    """Return a version for each required package. Raises NotFound, Invalid, Malformed."""
+    """Return a version for each required package. Raises NotFound, Invalid, Malformed.
+
+    An error includes `explain` of the package that has no usable version.
+    """
     constraints: _Constraints = {
         name: (("", Requirement.parse(requirement)),) if requirement else ()
     }
     search = _Search(load, repository)
     if not await search.candidates(name):
-        raise NotFound(f"{name} is not found upstream, is reserved, or is blocked by a rule")
+        unknown = f"{name} is not found upstream, is reserved, or is blocked by a rule"
+        raise NotFound(explain(name) or unknown)
     found = await search.extend({}, {name: ""}, constraints)
     if isinstance(found, set):
-        raise Invalid({"requirement": f"no usable version of {search.unsatisfied} matches"})
+        parts = f"no usable version of {search.unsatisfied} matches", explain(search.unsatisfied)
+        raise Invalid({"requirement": "; ".join(filter(None, parts))})
     return {name: str(version) for name, version in found.items()}
 
 

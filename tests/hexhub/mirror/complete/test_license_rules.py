@@ -71,6 +71,11 @@ async def test_an_assumed_license_is_named_with_the_command_that_checks_it(world
     text = response.headers["x-hex-message"]
     assert (response.status, "every release" in text, "is assumed" in text) == (403, False, True)
     assert "`hexhub mirror add fir@1.0.0`" in text
+    world.upstream.publish("top", "1.0.0", needs=["fir"])
+    await follow(world, node)
+    for wanted in ("fir", "fir@~> 1.0", "top"):
+        failed = await node("mirror", "add", wanted)
+        assert (failed.code, "hexhub mirror add fir@VERSION" in failed.out) == (1, True)
     assert (await node("mirror", "add", "fir@1.0.0")).code == 0
     node.hub.clock.advance(2)
     assert list(await releases(node.hub.nobody, "/repo/packages/fir")) == ["1.0.0"]
