@@ -122,8 +122,10 @@ class Upstream:
         """The breaker that health checks and metrics report."""
         self.list_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
         """For `names` and `versions`, so that failing polls cannot stop downloads either."""
+        self.installer_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
+        """For the repository's `installs/`, which hex.pm redirects to the host of its builds."""
         self._read_ahead_circuits = {
-            site: Circuit(now, single_probe=False) for site in get_args(Site)
+            name: Circuit(now, single_probe=False) for name in (*get_args(Site), "installers")
         }
         self._read_ahead_resumes_at = 0.0
         self._on_rate_limit = on_rate_limit
@@ -264,16 +266,16 @@ class Upstream:
             return result
 
         if is_read_ahead:
-            return await self._send_once(site, send)
+            return await self._send_once(site, path, send)
         try:
             return await retries.retry(send, self.settings, self._clock)
         except Retryable as failed:
             circuit = self._circuit(site, path)
             raise circuit.give_up_on(path, failed, self.settings.retry_delay_s) from None
 
-    async def _send_once(self, site: Site, send: Callable[[], Awaitable[T]]) -> T:
+    async def _send_once(self, site: Site, path: str, send: Callable[[], Awaitable[T]]) -> T:
         """A firewall may block only one site, so an error names its host."""
-        circuit = self._read_ahead_circuits[site]
+        circuit = self._read_ahead_circuits["installers" if _is_installer(site, path) else site]
         host = URL(self.settings.urls[site], encoded=True).host_port_subcomponent
         if circuit.state == "open":
             raise Unreachable(f"{host} cannot be reached: {circuit.last_error}")
@@ -298,6 +300,8 @@ class Upstream:
         return self._client.open(method, url, headers=headers, redirects=REDIRECTS_MAX)
 
     def _circuit(self, site: Site, path: str) -> SiteCircuit:
+        if _is_installer(site, path):
+            return self.installer_circuit
         return self.list_circuit if _is_list(site, path) else self.circuits[site]
 
     async def probe(self) -> None:
@@ -307,6 +311,7 @@ class Upstream:
         """
         await asyncio.gather(
             self._probe("repo", self.list_circuit),
+            self._probe("repo", self.installer_circuit),
             *(self._probe(*each) for each in self.circuits.items()),
         )
 
@@ -563,6 +568,10 @@ class Upstream:
     async def close(self) -> None:
         """Close the outbound HTTP connections."""
         await self._client.close()
+
+
+def _is_installer(site: Site, path: str) -> bool:
+    return site == "repo" and path.startswith("installs/")
 
 
 def _is_list(site: Site, path: str) -> bool:

@@ -51,7 +51,8 @@ async def run_checks(mirror: Mirror) -> list[CheckResult]:
     The first request bypasses an open circuit. The package is chosen from the upstream's own list,
     excluding withheld names.
     """
-    for circuit in (mirror.upstream.list_circuit, *mirror.upstream.circuits.values()):
+    upstream = mirror.upstream
+    for circuit in (upstream.list_circuit, upstream.installer_circuit, *upstream.circuits.values()):
         circuit.try_now()
     names: list[str] = []
 

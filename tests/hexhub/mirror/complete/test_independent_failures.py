@@ -1,12 +1,14 @@
 """A failing host, a failing entry or a long fill delays no other download."""
 
 import asyncio
+import socket
 
 import pytest
+from aiohttp.web import Response
 
 from hexhub.mirror.complete.fill import WORKERS
 from tests.hexhub.mirror.complete.fills import configure, exceptions, follow, run_tasks
-from tests.hexhub.mirror.read_ahead.walks import mirror_of
+from tests.hexhub.mirror.read_ahead.walks import mirror_of, request
 from tests.hexhub.mirror.release_checks import open_world
 from tests.support import generated_upstream
 from tests.support.polling import eventually
@@ -39,6 +41,26 @@ async def test_an_unreachable_builds_host_stops_no_package_and_is_named(tmp_path
             assert mirror_of(node).complete.status().stored == files
 
 
+@pytest.mark.parametrize("requester", ["client", "fill"])
+async def test_a_redirect_to_an_unreachable_builds_host_stops_no_package(world, node, requester):
+    async def respond(incoming):
+        if incoming.path.startswith("/installs/"):
+            return Response(status=301, headers={"Location": builds_url + incoming.path})
+        return world.upstream.file_response(incoming, incoming.path)
+
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        builds_url = f"http://127.0.0.1:{refusing.getsockname()[1]}"
+        world.upstream.outage = respond
+        if requester == "client":
+            assert (await request(node, "/installs/hex-1.x.csv")).status == 503
+        else:
+            await follow(world, node, hours=2)
+            assert "installs/hex-1.x.csv" in await exceptions(node)
+        assert mirror_of(node).upstream.background_obstacle(is_fill=True) is None
+        assert (await request(node, "/docs/oak-1.0.0.tar.gz")).status == 200
+
+
 async def test_past_failures_of_an_entry_do_not_delay_its_next_release(world, node):
     world.upstream.statuses["/packages/oak"] = 403
     world.upstream.publish("oak", "1.1.0")
@@ -52,10 +74,10 @@ async def test_past_failures_of_an_entry_do_not_delay_its_next_release(world, no
 
 
 async def test_a_new_release_does_not_wait_for_a_worker_of_the_fill(world, node):
-    async def respond(request):
-        if request.path.startswith("/tarballs/old"):
+    async def respond(incoming):
+        if incoming.path.startswith("/tarballs/old"):
             await gate.acquire()
-        return world.upstream.file_response(request, request.path)
+        return world.upstream.file_response(incoming, incoming.path)
 
     mirror, gate = mirror_of(node), asyncio.Semaphore(0)
     for number in range(WORKERS + 2):
