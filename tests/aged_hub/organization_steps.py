@@ -66,7 +66,7 @@ async def change_webhooks(site: Site) -> None:
     for active in (False, True):
         await site.operator("POST", f"{of_operator}/active", {"active": active})
     for act in ("test", "again", "secret", "off", "on"):
-        await site.form(path, {"act": act, "delivery": failed[2]})
+        await site.form(f"{ORG}/webhooks/{hook.id}", {"act": act, "delivery": failed[2]})
     await site.api("DELETE", path)
 
     async def with_backlog(owner: str) -> str:
@@ -77,8 +77,8 @@ async def change_webhooks(site: Site) -> None:
     new = {"url": site.services.receiver.url}
     await site.api("POST", f"{ORG}/hooks", new)
     await site.operator("DELETE", f"/hooks/{await with_backlog(LARGE_ORG)}")
-    await site.form(f"{ORG}/hooks", new)
-    await site.form(f"{ORG}/hooks/{await with_backlog(LARGE_ORG)}", {"act": "remove"})
+    await site.form(f"{ORG}/webhooks", new)
+    await site.form(f"{ORG}/webhooks/{await with_backlog(LARGE_ORG)}", {"act": "remove"})
     await site.form("/admin/webhooks", new)
     await site.form(f"/admin/webhooks/{await with_backlog('')}", {"act": "remove"})
     await site.operator("POST", f"/hooks?org={LARGE_ORG}", new | {"events": ["package.*"]})

@@ -53,7 +53,7 @@ async def change_webhooks(probe):
     await probe.patch(f"{API}/hooks/{planted}", {"events": ["release.*"]})
     await probe.post(f"/api/admin/hooks/{planted}/secret")
     await probe.post(f"/api/admin/hooks/{planted}/active", {"active": True})
-    await probe.post(f"{PAGE}/hooks/{planted}", {"act": "secret"})
+    await probe.post(f"{PAGE}/webhooks/{planted}", {"act": "secret"})
     await probe.post(f"/admin/webhooks/{probe.world.ids['/admin/webhooks']}", {"act": "secret"})
     async with receiver() as target:
         for path in (f"{API}/hooks", "/api/admin/hooks"):
@@ -62,7 +62,7 @@ async def change_webhooks(probe):
             await probe.post(f"{hook}/deliveries/{delivery['id']}/redeliver")
             await probe.delete(hook)
         for path in (PAGE, "/admin"):
-            await probe.post(f"{path}/hooks", {"url": target.url})
+            await probe.post(f"{path}/webhooks", {"url": target.url})
 
 
 async def change_projects(probe):
