@@ -21,7 +21,7 @@ from hexhub.domain.sso import (
     stale_access,
     unattributed_groups,
 )
-from hexhub.domain.sso.rechecks import awaits_takeover
+from hexhub.domain.sso.rechecks import NO_CLAIM, awaits_takeover
 from hexhub.domain.sso.requirement import OFF, format_duration, personal_keys, select_affected
 from hexhub.schema import Identity, ScimAccount, ScimUser, SsoExemption, User, UserGroups
 
@@ -219,6 +219,8 @@ def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime
         return "linked to a previous provider"
     if row.suspended_at is not None:
         return "resumed by an administrator, with no SSO sign-in since"
+    if row.lapsed_at is not None and row.failure and row.failure.cause == NO_CLAIM:
+        return f"in the grace period, because {NO_CLAIM}; restore it before a new sign-in"
     if row.lapsed_at is not None:
         return "in the grace period, waiting for a new sign-in"
     if row.refresh_token is None:

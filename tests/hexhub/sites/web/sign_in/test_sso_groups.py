@@ -8,6 +8,7 @@ from datetime import timedelta
 import pytest
 import structlog
 
+from hexhub.actions.accounts import sso_status
 from hexhub.domain.accounts import organizations, users
 from hexhub.domain.accounts.memberships import HUB
 from hexhub.domain.core.audit import OPERATOR
@@ -156,6 +157,8 @@ async def test_a_deleted_mapper_locks_out_no_one_at_once(hub, acme, is_last_admi
     del acme.person["groups"]
     await recheck(hub)
     assert (await key.get("/api/users/me")).status == 200
+    reasons = [each.reason for each in (await sso_status.load(hub.hub)).unchecked_users]
+    assert any("omitted the groups claim" in each for each in reasons) != is_last_administrator
     hub.clock.ahead += 4 * DAY
     await sso_rechecks.run_once(hub.hub.store, hub.hub.auth.sso, hub.hub.keys.root, hub.hub.now())
     assert (await key.get("/api/users/me")).status == (200 if is_last_administrator else 401)
