@@ -49,26 +49,23 @@ class HostedCopies:
 
     async def is_copy(self, name: str, release: wire.RegistryRelease) -> bool:
         """Like `are_copies` for one release, but a cached entry suffices. Raises HubError."""
-        if (checksum := await self._cached_checksum(name, release.version)) or self.is_offline:
+        checksum = checksum_of(await self._cached_entry(name), release.version)
+        if checksum or self.is_offline:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
     async def stale_since(self, name: str, release: wire.RegistryRelease) -> datetime | None:
         """The time of the lists, if they are outdated and the release may be a copy.
 
-        Call it after `add_upstream_flags`, which revalidates them. Raises HubError.
+        Without lists, it is the time of the entry. Call it after `add_upstream_flags`, which
+        revalidates both. Raises HubError.
         """
-        row, freshness = self._index.get("versions"), self._cache.freshness
+        row = self._index.get("versions") or self._index.get(entry_path(name))
+        freshness = self._cache.freshness
         if row is None or freshness.age(row) < 2 * LISTS_MAX_AGE:
             return None
-        listed = await self._cached_listing(name)
-        if listed is None or release.version not in listed.versions:
-            return None
-        is_fork = await self._cached_checksum(name, release.version) not in (
-            None,
-            release.outer_checksum,
-        )
-        return None if is_fork else freshness.validated_at(row)
+        may_be_copy = await self._may_be_copy(name, release, await self._cached_listing(name))
+        return freshness.validated_at(row) if may_be_copy else None
 
     async def add_upstream_flags(
         self, hosted: wire.RegistryPackage, *, needs_lists: bool
@@ -80,15 +77,23 @@ class HostedCopies:
         """
         (release,), name = hosted.releases, hosted.name
         listed = await self._listed(name, needs_lists)
-        if listed is None or release.version not in listed.with_advisories | listed.retired:
+        has_advisory = listed is not None and release.version in listed.with_advisories
+        is_retired = listed is not None and release.version in listed.retired
+        entry = None
+        if has_advisory or (is_retired and not self.is_offline):
+            entry = await self._entry(name)
+        elif await self._may_be_copy(name, release, listed):
+            # Once cached, the entry distinguishes a namesake from a copy during an outage.
+            with suppress(HubError, TimeoutError):
+                async with asyncio.timeout(self._upstream.settings.wait_s):
+                    await self._entry(name)
+            entry = await self._cached_entry(name)
+        if entry is None:
             return hosted
-        if self.is_offline and not self._index.get(entry_path(name)):
-            return hosted  # no retry could complete the check
-        entry = await self._entry(name)
         for original in entry.releases:
             if original.outer_checksum == release.outer_checksum:
                 flags = release_facts.flags_of(entry, original, self._cache.now())
-                if release.version in listed.with_advisories and not flags:
+                if has_advisory and not flags:
                     raise Unreachable(f"the entry of {name} lacks a listed advisory")
                 return release_facts.with_flags(hosted, [(release, flags)])
         return hosted
@@ -111,9 +116,19 @@ class HostedCopies:
                 return lists.package(name)
         return None
 
-    async def _cached_checksum(self, name: str, version: str) -> bytes | None:
+    async def _may_be_copy(
+        self, name: str, release: wire.RegistryRelease, listed: ListedPackage | None
+    ) -> bool:
+        """Compare with the cached entry. Without one, any listed version may be a copy."""
+        is_listed = listed is not None and release.version in listed.versions
+        if not is_listed and self._index.get("versions"):
+            return False
+        checksum = checksum_of(await self._cached_entry(name), release.version)
+        return checksum == release.outer_checksum if checksum else is_listed
+
+    async def _cached_entry(self, name: str) -> wire.RegistryPackage | None:
         row = self._index.get(entry_path(name))
-        return checksum_of(await self._files.read_package(row) if row else None, version)
+        return await self._files.read_package(row) if row else None
 
     async def _entry(self, name: str) -> wire.RegistryPackage:
         files = self._files

@@ -65,7 +65,7 @@ async def test_only_an_identical_private_copy_has_the_advisories(world, is_ident
 async def test_a_private_copy_is_unconfirmed_after_a_day(world, is_identical, status):
     node = await world.start("hub")
     mara = await publish_copy(world, node, is_identical)
-    assert await gate(mara, "oak", "1.0.0") == await gate(mara, "acme/oak", "1.0.0") == {"passed"}
+    assert await gate(mara, "acme/oak", "1.0.0") == {"passed"}
     await node("mirror", "pause")
     await world.advance(hours=23)
     assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 200
@@ -99,3 +99,19 @@ async def test_the_project_list_marks_an_unconfirmed_or_unchecked_release(world,
         await node("mirror", "pause")
         await world.advance(hours=25)
     assert await is_incomplete()
+
+
+@pytest.mark.parametrize(
+    ("cached", "is_identical", "status"),
+    [("versions", True, 503), ("packages/oak", True, 422), ("packages/oak", False, 200)],
+)
+async def test_an_offline_hub_uses_any_cached_evidence(world, cached, is_identical, status):
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    mara = await publish_copy(world, await world.start("hub"), is_identical)
+    assert (await mara.get(f"/repo/{cached}")).status == 200
+    await world.advance(days=2)
+    node = await world.start("hub", hexhub_offline="true")
+    report = await node.hub.nobody.post(
+        "/api/check?fail=high", data=COPY_LOCK, headers={"Authorization": mara.authorization}
+    )
+    assert report.status == status
