@@ -121,8 +121,10 @@ def blocked_message(found: Sequence[SecretFinding]) -> str:
     """Explain a blocked publish: where the findings are, and what to do."""
     keys = [each for each in found if each.key]
     if keys:
+        names = sorted({each.key for each in keys if each.key})[:LISTED_MAX]
         return (
-            f"looks like secrets: {summarize(keys)}. Remove the key from the package and revoke it. "
+            f"looks like secrets: {summarize(keys)}. Remove the key from these files, and revoke "
+            f"{', '.join(names)}. "
             "The rebar3 setup at /setup stores the key outside the project."
         )
     line = EXEMPT.format(file=found[0].file.replace('"', ""))

@@ -98,6 +98,7 @@ async def test_an_active_key_is_refused_where_the_scan_only_warns(mara):
     await mara.request("PATCH", SETTINGS, json={"secret_scan": "warn"})
     refused = await publish(mara, {"notes": (await new_key(mara)).encode()})
     assert f"{LIVE_KEY} in notes" in refused.errors["files"]
+    assert "revoke user:mara/laptop." in refused.errors["files"]
     assert (await publish(mara, WITH_SECRET)).status == 201
 
 
@@ -109,6 +110,7 @@ async def test_documentation_with_an_active_key_is_refused(mara):
     archive = docs_archive(pages | WITH_SECRET)
     message = (await mara.post(path, data=archive)).errors["files"]
     assert f"{LIVE_KEY} in ci.html, line 600001" in message
+    assert "revoke user:mara/laptop." in message
     assert key not in message
     assert (await mara.get(path)).status == 404
     await mara.delete("/api/keys/laptop")
