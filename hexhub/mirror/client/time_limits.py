@@ -108,7 +108,7 @@ class TimeLimits:
                 limit_s = total_s if settings.is_timeout_set else max_s
                 async with (
                     archive.timeout(total_s, idle_s=self._stall_s, max_s=limit_s),
-                    self._track(archive, on_progress) as count,
+                    self._track(site, archive, on_progress) as count,
                 ):
                     yield count
         except TimeoutError as error:
@@ -126,7 +126,7 @@ class TimeLimits:
 
     @asynccontextmanager
     async def _track(
-        self, archive: Progress, on_progress: Callable[[], None]
+        self, site: Site, archive: Progress, on_progress: Callable[[], None]
     ) -> AsyncIterator[Callable[[int], None]]:
         """Record an archive's progress. Raises TimeoutError if neither it nor the link has any."""
         own, any_byte, is_slow, received = Progress(), Progress(), False, 0
@@ -157,9 +157,10 @@ class TimeLimits:
                 self.slow_archives.advance(own.idle_s)
                 self._on_slow_progress(archive.is_awaited)
 
-        # A slow first byte fills no link, and matters only if a client waits for it.
+        # A slow first byte fills no link, and matters only if a client waits for it. That of a
+        # build never does: a firewall may drop the connections to its host alone.
         call_later = asyncio.get_running_loop().call_later
-        timer = call_later(SLOW_S, report_slow) if archive.is_awaited else None
+        timer = call_later(SLOW_S, report_slow) if archive.is_awaited and site == "repo" else None
         try:
             async with any_byte.timeout(self._stall_s, idle_s=self._stall_s):
                 yield count
