@@ -37,6 +37,8 @@ class Retryable(Exception):
         """Any other failure may concern only the requested file."""
         self.connecting = connecting
         self.after_s = after_s
+        self.redirected_to: str | None = None
+        """The host that failed, if the request was redirected."""
 
     @classmethod
     def from_error(cls, error: Exception) -> Retryable:

@@ -207,8 +207,9 @@ class Upstream:
 
     def measure(self, site: Site, path: str) -> AbstractContextManager[Callable[[], None]]:
         """Time a request for `is_slow`. Call the yielded function when it has a response."""
+        latency = self._latencies[_served_by(site, path)]
         threshold_s = max(self.settings.wait_s / 2, self._clock.timings.slow_upstream_min_s)
-        return self._latencies[site].measure(threshold_s, is_list=_is_list(site, path))
+        return latency.measure(threshold_s, is_list=_is_list(site, path))
 
     async def fetch(
         self,
@@ -276,14 +277,16 @@ class Upstream:
     async def _send_once(self, site: Site, path: str, send: Callable[[], Awaitable[T]]) -> T:
         """A firewall may block only one site, so an error names its host."""
         circuit = self._read_ahead_circuits["installers" if _is_installer(site, path) else site]
-        host = URL(self.settings.urls[site], encoded=True).host_port_subcomponent
         if circuit.state == "open":
-            raise Unreachable(f"{host} cannot be reached: {circuit.last_error}")
+            raise Unreachable(str(circuit.last_error))
         try:
             with circuit.guard():
                 return await send()
         except Retryable as failed:
-            raise circuit.give_up(str(host), failed, 0) from None
+            host = URL(self.settings.urls[site], encoded=True).host_port_subcomponent
+            error = circuit.give_up(failed.redirected_to or str(host), failed, 0)
+            circuit.last_error = str(error)
+            raise error from None
 
     def _count_large(self, slot: Slot, count: Callable[[int], None], size: int) -> None:
         """Slow archives can hold their connections for many minutes, so they must not take all."""
@@ -436,9 +439,10 @@ class Upstream:
             ):
                 suspect = watching.enter_context(unwatched() if is_read_ahead else self.watch())
                 traced = headers | tracing.external_context_headers()
+                limits = self.limits.apply(_served_by(site, path), progress, watching.close)
                 try:
                     # Once an archive advances, only its failure is suspicious.
-                    async with self.limits.apply(site, progress, watching.close) as count:
+                    async with limits as count:
                         reply = await self._request(
                             site,
                             path,
@@ -536,7 +540,9 @@ class Upstream:
         except http_client.TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientError, TimeoutError) as error:
-            raise self.limits.classify(error) from None
+            failed = self.limits.classify(error)
+            failed.redirected_to = redirects[-1].host_port_subcomponent if redirects else None
+            raise failed from None
         except http_client.NotAllowed as error:
             raise BadUpstreamResponse(
                 f"the upstream's URL or redirect is invalid: {error}"
@@ -572,6 +578,11 @@ class Upstream:
 
 def _is_installer(site: Site, path: str) -> bool:
     return site == "repo" and path.startswith("installs/")
+
+
+def _served_by(site: Site, path: str) -> Site:
+    """The delays of an installer are those of the builds host, to which hex.pm redirects it."""
+    return "builds" if _is_installer(site, path) else site
 
 
 def _is_list(site: Site, path: str) -> bool:

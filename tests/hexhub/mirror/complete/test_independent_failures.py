@@ -56,7 +56,10 @@ async def test_a_redirect_to_an_unreachable_builds_host_stops_no_package(world, 
             assert (await request(node, "/installs/hex-1.x.csv")).status == 503
         else:
             await follow(world, node, hours=2)
-            assert "installs/hex-1.x.csv" in await exceptions(node)
+            reasons = await exceptions(node)
+            for name in ("hex-1.x.csv", "rebar3-1.x.csv"):
+                host = reasons[f"installs/{name}"].partition(" cannot be reached: ")[0]
+                assert f"http://{host}" == builds_url
         assert mirror_of(node).upstream.background_obstacle(is_fill=True) is None
         assert (await request(node, "/docs/oak-1.0.0.tar.gz")).status == 200
 
