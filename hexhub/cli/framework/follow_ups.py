@@ -12,7 +12,7 @@ from hexhub.cli.framework.node import Options
 
 SUGGESTION = re.compile(
     r"(?<!\w)'[^'\n]*'"  # skips quoted arguments, which are user text
-    r"|on the connected hub[^`\n]*[`\n] *hexhub "  # skips a command for the exporting hub
+    r"|on the connected hub[^`\n]{0,200}[`\n] {0,8}hexhub "  # skips a command for the exporting hub
     r"|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))"
 )
 NODE_COMMANDS = ("cluster drain", "cluster undrain", "compact", "config reload", "storage ")

@@ -78,8 +78,8 @@ def find_edited(view: View, name: Name, wanted: Mapping[Name, Any]) -> Name | No
 def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None:
     """Why an entry without a publisher is not applied; None if it is new, or can be restored."""
     mark = removed_publishers.find(view, name) or _find_source_mark(view, name, value)
-    if mark and mark.account is None and _has_working_publisher(view, name, value, now):
-        mark = None  # the entry is added beside the publisher that it was once edited into
+    if mark and mark.account is None and _is_edit_settled(view, name, value, now):
+        mark = None
     if mark is None and get_managed(view, PUBLISHER, name) is None:
         return None
     repository, package = name[:2]
@@ -102,19 +102,25 @@ def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None
     return None
 
 
-def _has_working_publisher(view: View, name: Name, value: Any, now: datetime) -> bool:
+def _is_edit_settled(view: View, name: Name, value: Any, now: datetime) -> bool:
+    """Whether the publisher that an entry was once edited into works, or worked until a prune."""
     rows = _same_source(view, name, value)
-    return any(not any(publisher_authority.find_problems(view, row, now)) for row in rows)
+    works = any(not any(publisher_authority.find_problems(view, row, now)) for row in rows)
+    return works or removed_publishers.was_pruned(view, _source_of(view, name, value))
 
 
 def _find_source_mark(view: View, name: Name, value: Any) -> AppliedPart | None:
     """While a source has a publisher, another entry for it is an addition and no restoration."""
     if any(_same_source(view, name, value)):
         return None
+    return removed_publishers.find_source(view, _source_of(view, name, value))
+
+
+def _source_of(view: View, name: Name, value: Any) -> tuple[str, str, str]:
     issuer = value.get("issuer", ci_claims.GITHUB)
     kind = next((row.kind for row in issuers.list_all(view) if row.name == issuer), None)
     about = kind and ci_claims.identity(kind, value["claims"])
-    return removed_publishers.find_source(view, name[1], issuer, about or "")
+    return name[1], issuer, about or ""
 
 
 def put(
@@ -142,7 +148,7 @@ def put(
     row = _with_named_authority(tx, default, value, now)
     if edited and (former := _matching(tx, edited)):
         row = _with_former_authority(tx, row, _best(tx, former, now), value)
-        removed_publishers.record_edit(tx, edited, now)
+        removed_publishers.record_edit(tx, former[0], now)
     is_named = any(field in value for field in AUTHORITY)
     is_stopped = any(publisher_authority.find_problems(tx, row, now))
     if row != default and (is_named or is_stopped):  # an older member would derive the default

@@ -12,6 +12,7 @@ from hexhub.domain.trusted_publishing.config_values import name_of
 from hexhub.schema import AppliedPart, Membership, Publisher, User
 
 KIND, SOURCE_KIND = "removed publisher", "stopped publisher source"
+PRUNED_KIND = "pruned publisher source"
 """No file names these kinds, so no prune deletes their rows."""
 
 
@@ -19,11 +20,12 @@ def record(tx: Transaction, row: Publisher, now: datetime) -> None:
     """Mark a publisher that is deleted or moved outside hub.yaml, with its creator."""
     creator = grants.creator(tx, row.created_by, row.created_at)
     tx.put(managed_row(KIND, name_of(row), now, creator))
+    _forget_source(tx, PRUNED_KIND, row)
     if _is_stopped(tx, row, now) or has_left(tx, row.repository, row.package, creator, now):
         # Its entry may return with another workflow, or in the repository that a move leads to.
         tx.put(managed_row(SOURCE_KIND, _source(row), now, creator))
     else:
-        _forget_source(tx, row)
+        _forget_source(tx, SOURCE_KIND, row)
 
 
 def record_if_stopped(tx: Transaction, row: Publisher, now: datetime) -> None:
@@ -31,12 +33,19 @@ def record_if_stopped(tx: Transaction, row: Publisher, now: datetime) -> None:
     if _is_stopped(tx, row, now):
         record(tx, row, now)
     else:
-        _forget_source(tx, row)
+        _forget_source(tx, SOURCE_KIND, row)
+        tx.put(managed_row(PRUNED_KIND, _source(row), now))
 
 
-def record_edit(tx: Transaction, name: tuple[str, ...], now: datetime) -> None:
+def record_edit(tx: Transaction, former: Publisher, now: datetime) -> None:
     """Mark the former entry of an edited publisher, which may be removed later."""
-    tx.put(managed_row(KIND, name, now))
+    tx.put(managed_row(KIND, name_of(former), now))
+    _forget_source(tx, PRUNED_KIND, former)
+
+
+def was_pruned(view: View, source: tuple[str, str, str]) -> bool:
+    """Whether hub.yaml deleted a working publisher of this source since its last edit or removal."""
+    return get_managed(view, PRUNED_KIND, source) is not None
 
 
 def find(view: View, name: tuple[str, ...]) -> AppliedPart | None:
@@ -50,9 +59,9 @@ def forget(tx: Transaction, row: Publisher) -> None:
         tx.delete(mark)
 
 
-def find_source(view: View, package: str, issuer: str, about: str) -> AppliedPart | None:
+def find_source(view: View, source: tuple[str, str, str]) -> AppliedPart | None:
     """Return the mark of a source whose last deleted publisher was stopped, or a departed user's."""
-    return get_managed(view, SOURCE_KIND, (package, issuer, about))
+    return get_managed(view, SOURCE_KIND, source)
 
 
 def has_left(view: View, repository: str, package: str, creator: str, now: datetime) -> bool:
@@ -76,6 +85,6 @@ def _source(row: Publisher) -> tuple[str, str, str]:
     return row.package, row.issuer, row.about or ""
 
 
-def _forget_source(tx: Transaction, row: Publisher) -> None:
-    if mark := find_source(tx, *_source(row)):
+def _forget_source(tx: Transaction, kind: str, row: Publisher) -> None:
+    if mark := get_managed(tx, kind, _source(row)):
         tx.delete(mark)

@@ -61,13 +61,15 @@ async def test_writes_and_compaction_cause_no_false_alarm(members):
 
 
 @pytest.mark.parametrize("size", [100, 20_000], ids=["leaf page", "overflow pages"])
-async def test_a_changed_value_is_reported_until_it_is_found_equal(members, size):
+async def test_a_changed_value_is_reported_until_it_is_found_equal(members, size, monkeypatch):
     a, b, c = await members.three()
     await a.store.transact(put, Note(shelf="s", title="t", text=ROW.decode().rjust(size)))
     change_value(state_file(c.settings.directory), ROW, ROW.upper())
     assert (await a.integrity.compare()).differing == {"c"}
     await eventually(lambda: b.integrity.differing == c.integrity.differing == ["c"])
-    await a.integrity.compare(lambda member: member.name != "c")
+    with monkeypatch.context() as patch:
+        patch.delitem(c.streams._served, integrity.SERVICE)
+        assert "c" in (await a.integrity.compare()).skipped
     assert a.integrity.differing == ["c"]
     change_value(state_file(c.settings.directory), ROW.upper(), ROW)
     await a.integrity.compare()
@@ -78,9 +80,11 @@ async def test_members_that_cannot_be_compared_are_not_equal(members, monkeypatc
     a, b, c = await members.three()
     assert set(a.integrity.not_compared) == {"a", "b", "c"}
     await c.close()
-    await a.integrity.compare(lambda member: member.name != "b")
+    with monkeypatch.context() as patch:
+        patch.delitem(b.streams._served, integrity.SERVICE)
+        await a.integrity.compare()
     assert set(a.integrity.not_compared) == {"b", "c"}
-    assert a.integrity.not_compared["b"] == "runs version 1"
+    assert "has no service" in a.integrity.not_compared["b"]
     assert b.integrity.comparison is None
 
     monkeypatch.setattr(integrity, "CATCH_UP_SECONDS", 0)

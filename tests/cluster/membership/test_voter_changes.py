@@ -56,10 +56,10 @@ async def test_an_uncommitted_removal_is_neither_done_nor_refused(members, monke
     ("first", "error"),
     [
         (None, OutcomeUnknown),
-        (Rejection(membership.CHANGE_IN_PROGRESS.why, again=True), OutcomeUnknown),
+        (membership.NOT_COMMITTED, OutcomeUnknown),
         (membership.CHANGE_IN_PROGRESS, NotJoined),
     ],
-    ids=["lost reply", "older leader", "not appended"],
+    ids=["lost reply", "not committed", "not appended"],
 )
 async def test_a_rejection_is_definite_only_if_every_attempt_was(
     members, monkeypatch, first, error

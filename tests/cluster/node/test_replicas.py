@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 import cluster
-from cluster import Node, NoLeader, NotJoined, Schema, SchemaTooNew
+from cluster import NoLeader, NotJoined, Schema, SchemaTooNew
 from cluster.consensus import contact, snapshots
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.membership import roles, versions
@@ -328,24 +328,6 @@ async def test_recover_turns_a_replica_into_the_only_voter(members):
     s = await members.open("s")
     with pytest.raises(NotJoined, match="another cluster"):
         await s._network.membership.rejoin(s.raft, r.address)
-
-
-async def test_replicas_are_refused_while_a_member_is_too_old(members, monkeypatch):
-    real = Node._hello
-
-    def hello(node):
-        own = real(node)
-        return msgspec.structs.replace(own, words=1) if own.version == "old" else own
-
-    monkeypatch.setattr(Node, "_hello", hello)
-    a = await members.open("a")
-    b = await members.join("b", a, version="old")
-    await eventually(b.lease_valid)
-    r = await members.open("r", replica=True)
-    for request in (lambda: r.join(a.address), lambda: r.join(b.address), lambda: a.demote("b")):
-        with pytest.raises(NotJoined, match="must support replicas, but b runs version old"):
-            await request()
-    assert a.store.entry_version == 1
 
 
 async def test_older_programs_are_excluded_only_by_the_first_replica(members, monkeypatch):

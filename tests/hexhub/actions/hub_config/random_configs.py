@@ -115,3 +115,13 @@ def without_secrets(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
     return {name: without_secrets(part) for name, part in value.items() if name != "value"}
+
+
+def without_authority(value: Any) -> Any:
+    """Omit the publishers' default owners and grantors, which an export adds."""
+    if isinstance(value, list):
+        return list(map(without_authority, value))
+    if not isinstance(value, dict):
+        return value
+    added = ("owner", "grantors", "ignore_sso_block")
+    return {name: without_authority(part) for name, part in value.items() if name not in added}

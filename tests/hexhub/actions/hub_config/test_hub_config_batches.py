@@ -159,7 +159,7 @@ async def test_pruning_the_callers_administrator_mapping_does_not_stop_the_apply
 @pytest.mark.release
 async def test_a_failed_batch_does_not_block_later_applies(hub, monkeypatch):
     await start_only(hub, monkeypatch, NEW | {"publishers": {"core": [GITHUB_JOB]}})
-    monkeypatch.setattr(publishers, "add", Mock(side_effect=Invalid({"claims": "is invalid"})))
+    monkeypatch.setattr(publishers, "insert", Mock(side_effect=Invalid({"claims": "is invalid"})))
     with hub.hub.store.view() as view:
         job = batches.running_job(view)
     with pytest.raises(Invalid, match="publisher hexpm core"):

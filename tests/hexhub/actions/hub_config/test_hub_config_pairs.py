@@ -10,7 +10,11 @@ from hexhub.actions.hub_config.hub_config import apply
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.formats.configuration import hub_config_file
-from tests.hexhub.actions.hub_config.random_configs import Choices, without_secrets
+from tests.hexhub.actions.hub_config.random_configs import (
+    Choices,
+    without_authority,
+    without_secrets,
+)
 from tests.hexhub.hubs import TestHub
 
 PAIRS = 25
@@ -30,6 +34,7 @@ async def test_apply_with_prune_converges_from_any_previous_configuration(
         await apply(hub.hub, OPERATOR, [file], hub.hub.now(), prune=True)
         with hub.hub.store.view() as view:
             found = config_items.to_builtins(hub_config.export_config(view))
-        assert found == without_secrets(wanted), number
+        assert found.pop("public_packages") == "allow"  # no file has changed it
+        assert without_authority(found) == without_secrets(wanted), number
         changes, _ = await apply(hub.hub, OPERATOR, [file], hub.hub.now(), prune=True)
         assert changes == []

@@ -9,11 +9,15 @@ from hexhub.actions.hub_config import hub_config as service
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.domain.rules import upstream_names
-from hexhub.domain.trusted_publishing import publishers
+from hexhub.domain.trusted_publishing import config_values, publishers
 from hexhub.errors import Invalid
 from hexhub.formats.configuration import hub_config_file
 from hexhub.schema import AppliedPart
-from tests.hexhub.actions.hub_config.random_configs import Choices, without_secrets
+from tests.hexhub.actions.hub_config.random_configs import (
+    Choices,
+    without_authority,
+    without_secrets,
+)
 from tests.hexhub.cli.commands import operated
 
 ACME = "organizations: {acme: {members: {mara: admin}, %s}}"
@@ -27,7 +31,11 @@ async def apply(hub, *texts, **options):
 def state(hub):
     with hub.hub.store.view() as view:
         kinds = config_items.KINDS
-        return {(kind.word, name): value for kind in kinds for name, value in kind.there(view)}
+        return {
+            (kind.word, name): without_authority(value)
+            for kind in kinds
+            for name, value in kind.there(view)
+        }
 
 
 async def configure_manually(hub, text):
@@ -41,11 +49,11 @@ def predicted(before, plan):
     for change in plan:
         old = change.name
         if (change.kind, change.sign) == ("publisher", "~"):
-            old = (*old[:2], config_items.identity(change.before))
+            old = (*old[:2], config_values.identity(change.before))
         if change.sign != "+":
-            assert after.pop((change.kind, old)) == change.before
+            assert after.pop((change.kind, old)) == without_authority(change.before)
         if change.sign != "-":
-            after[change.kind, change.name] = without_secrets(change.after)
+            after[change.kind, change.name] = without_authority(without_secrets(change.after))
     return after
 
 

@@ -79,6 +79,7 @@ apply -f FOLDER/more.yaml
 """
 MANUAL_CHANGES = """
 org publishing acme --secret-scan block --approvals 0 --secret-scan-ignore a --no-require-ci-mapping
+org publishing acme --immutable-releases
 package publishing hexpm/acorn --secret-scan-ignore other/** --approvals 0 --no-require-ci-mapping
 retention remove acme
 retention remove hexpm/acorn
@@ -211,6 +212,7 @@ async def test_a_manual_change_of_every_managed_kind_names_the_file(hubs, tmp_pa
     node, _ = hubs
     await configure(hubs, tmp_path)
     assert "hub.yaml" not in (await run(node, "notice set Later")).err
+    await run(node, "org publishing acme --no-immutable-releases")
     await copy(node, node, tmp_path)
     with node.hub.hub.store.view() as view:
         hook = next(row.id for row in view.scan(s.Hook) if row.name)

@@ -116,7 +116,8 @@ class Interfaces:
 
     async def _patch(self, patch):
         config = await self._export()
-        assert await self.apply(config) == []
+        if patch:  # an unchanged file has its notices at every apply
+            assert await self.apply(config) == []
         return _merge(config, patch)
 
 

@@ -325,6 +325,13 @@ async def test_an_entry_can_return_beside_its_edited_version(scene):
     assert await scene.job() == WORKS
 
 
+async def test_an_entry_can_return_after_its_edited_version_was_pruned(scene):
+    for entries in ([ENTRY], [ENTRY | {"workflow": "ci.yml"}], [], [ENTRY]):
+        file = {"publishers": {"side": entries} if entries else {}, "reserved_names": ["x_*"]}
+        assert "publisher" not in (await scene.apply(file, "--prune")).err
+    assert await scene.job() == WORKS
+
+
 async def test_a_suspension_names_a_grant_for_a_publisher_that_another_account_added(scene):
     await scene.apply(
         {"publishers": {"side": [ENTRY | {"owner": "vera", "grantors": {"acme": "user:mara"}}]}}
