@@ -90,6 +90,8 @@ class HostedCopies:
             entry = await self._cached_entry(name)
         if entry is None:
             return hosted
+        if has_advisory and not checksum_of(entry, release.version):
+            raise Unreachable(f"the entry of {name} lacks a listed version")
         for original in entry.releases:
             if original.outer_checksum == release.outer_checksum:
                 flags = release_facts.flags_of(entry, original, self._cache.now())
@@ -121,8 +123,6 @@ class HostedCopies:
     ) -> bool:
         """Compare with the cached entry. Without one, any listed version may be a copy."""
         is_listed = listed is not None and release.version in listed.versions
-        if not is_listed and self._index.get("versions"):
-            return False
         checksum = checksum_of(await self._cached_entry(name), release.version)
         return checksum == release.outer_checksum if checksum else is_listed
 

@@ -3,6 +3,7 @@
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
+from tests.hexhub.hubs import Person
 from tests.hexhub.mirror.release_checks import gate, open_world, poll
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
@@ -115,3 +116,23 @@ async def test_an_offline_hub_uses_any_cached_evidence(world, cached, is_identic
         "/api/check?fail=high", data=COPY_LOCK, headers={"Authorization": mara.authorization}
     )
     assert report.status == status
+
+
+@pytest.mark.parametrize(
+    ("older", "newer", "status"),
+    [("/versions", "/packages/oak", 422), ("/packages/oak", "/versions", 503)],
+)
+async def test_an_offline_copy_is_reported_if_one_file_predates_it(world, older, newer, status):
+    node = await world.start("hub", upstream_read_ahead="0")
+    mara = await publish_copy(world, node)
+    body = package("oak", "1.1.0")
+    assert (await mara.publish(body, repository="acme")).status == 201
+    assert (await mara.get(older)).status == 200
+    world.upstream.publish("oak", "1.1.0", body=body)
+    world.upstream.set_advisories("oak", "1.1.0", Severity.CRITICAL)
+    await world.advance(minutes=10)
+    assert (await mara.get(newer)).status == 200
+    node = await world.start("hub", hexhub_offline="true")
+    mara = Person(node.hub, "mara", mara.authorization)
+    lock = mix_lock({"acme/oak": "1.1.0"})
+    assert (await mara.post("/api/check?fail=high", data=lock)).status == status
