@@ -158,7 +158,7 @@ def test_a_cluster_completes_the_fill_after_kills_and_a_replacement(
     upstream.configure(delay_s=0.01, tarballs_max=0)
     fifth = (upstream.stats()["files"] - PACKAGES) // 5
     with ExitStack() as stack:
-        settings = upstream.settings | clock.settings
+        settings = upstream.settings | clock.settings | {"ANONYMOUS_READ": "true"}
         if storage == "s3":
             (minio := Minio(tmp_path / "minio")).start()
             stack.callback(minio.stop)

@@ -151,6 +151,7 @@ def assert_refused(server, path):
 def test_a_verifying_client_follows_the_phases(hub):
     upstream = hub.upstream
     upstream.enter(Phase.RSA_ONLY)
+    hub.advance(PAST_HEADER_AGE)  # a new hub has fetched the names at its start
     paths = [f"/packages/{next(hub.uncached)}", *LISTS]
     for server, path, _ in product(hub.servers, paths, range(REPEATS)):
         response = server.request("GET", path)
