@@ -11,7 +11,7 @@ pytestmark = pytest.mark.subject("cluster")
 
 def test_joining_transfers_storage_ownership_and_a_former_member_stays_blank(tmp_path):
     shared, file = tmp_path / "shared", tmp_path / "hub.yaml"
-    file.write_text("organizations: {acme: {members: {boss: admin}}}\n")
+    file.write_text("public_packages: allow\norganizations: {acme: {members: {boss: admin}}}\n")
     nodes = members.start(
         tmp_path,
         2,
