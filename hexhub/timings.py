@@ -46,6 +46,8 @@ class Timings:
     """How long clients wait for any other file's write, before they receive a temporary copy."""
     mirror_last_store_s: float = 2.0
     """How long a shutdown waits for the files that were served from memory to be stored."""
+    slow_archive_s: float = 1.5
+    """An archive that takes longer may be filling the link. Below the default connection timeout."""
     archive_download_s: float = 1800.0
     """The ceiling for an archive that keeps arriving."""
     upstream_hub_probe_s: float = 3.0

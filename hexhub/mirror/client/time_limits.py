@@ -25,8 +25,6 @@ BUILD_S = 600.0
 """Minimum total timeout for a build (OTP is about 100 MB). The read timeout still applies."""
 PAUSE_MAX_S = 75.0
 """An archive's read timeout while others advance. Longer than an upstream hub lets a request wait."""
-SLOW_S = 1.5
-"""An archive that takes longer may be filling the link. Below the default connection timeout."""
 
 
 class Preempted(Unreachable):
@@ -99,6 +97,7 @@ class TimeLimits:
         """
         loop, settings = asyncio.get_running_loop(), self._settings()
         began, max_s = loop.time(), self._timings.archive_download_s
+        slow_s = self._timings.slow_archive_s
         total_s = max(settings.timeout_s, BUILD_S) if site == "builds" else settings.timeout_s
         try:
             if archive is None:
@@ -117,7 +116,7 @@ class TimeLimits:
                     f"the download did not finish in {max_s / 60:g} minutes: "
                     "check the link to the upstream, or use hexhub mirror import"
                 ) from None
-            if settings.is_timeout_set and archive is not None and archive.idle_s < SLOW_S:
+            if settings.is_timeout_set and archive is not None and archive.idle_s < slow_s:
                 structlog.get_logger().warning(
                     "the request timeout ended a download that was making progress; "
                     "unset HEXHUB_UPSTREAM_TIMEOUT and the timeout on /admin/upstream"
@@ -130,6 +129,7 @@ class TimeLimits:
     ) -> AsyncIterator[Callable[[int], None]]:
         """Record an archive's progress. Raises TimeoutError if neither it nor the link has any."""
         own, any_byte, is_slow, received = Progress(), Progress(), False, 0
+        slow_s = self._timings.slow_archive_s
         timer: asyncio.TimerHandle | None
         for each in (archive, any_byte):
             each.follow(self.slow_archives)
@@ -137,7 +137,7 @@ class TimeLimits:
         def count(size: int) -> None:
             nonlocal received, timer
             received += size
-            timer = timer or call_later(SLOW_S, report_slow)
+            timer = timer or call_later(slow_s, report_slow)
             if is_slow and not archive.is_awaited and self.is_client_slow:
                 raise Preempted(received)
             any_byte.advance()
@@ -160,7 +160,7 @@ class TimeLimits:
         # A slow first byte fills no link, and matters only if a client waits for it. That of a
         # build never does: a firewall may drop the connections to its host alone.
         call_later = asyncio.get_running_loop().call_later
-        timer = call_later(SLOW_S, report_slow) if archive.is_awaited and site == "repo" else None
+        timer = call_later(slow_s, report_slow) if archive.is_awaited and site == "repo" else None
         try:
             async with any_byte.timeout(self._stall_s, idle_s=self._stall_s):
                 yield count

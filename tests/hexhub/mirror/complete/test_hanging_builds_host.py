@@ -6,7 +6,7 @@ import hashlib
 import pytest
 from aiohttp.web import Response
 
-from hexhub.mirror.client import latency, time_limits
+from hexhub.mirror.client import latency
 from tests.hexhub.mirror.read_ahead.walks import adjust, mirror_of, request
 
 pytestmark = pytest.mark.extended
@@ -22,7 +22,7 @@ LIST = f"2.6.0,{hashlib.sha512(INSTALLER).hexdigest()},1.18.0,27\n"
         ("/docs/oak-1.0.0.tar.gz", "the upstream or its link is slow"),
     ],
 )
-async def test_only_a_late_package_suspends_the_fill(world, node, monkeypatch, path, obstacle):
+async def test_only_a_late_package_suspends_the_fill(world, node, path, obstacle):
     async def respond(incoming):
         if incoming.path == path:
             await asyncio.sleep(0.01)  # the hub's timer is due first
@@ -33,7 +33,7 @@ async def test_only_a_late_package_suspends_the_fill(world, node, monkeypatch, p
         return world.upstream.file_response(incoming, incoming.path)
 
     seen = []
-    monkeypatch.setattr(time_limits, "SLOW_S", 0)
+    node.hub.timings.slow_archive_s = 0
     world.upstream.outage = respond
     assert (await request(node, path)).status == 200
     assert seen == [obstacle]
