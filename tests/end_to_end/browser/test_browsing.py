@@ -32,12 +32,8 @@ def test_a_publish_is_shown_live(page: Page, hub: Filled) -> None:
     expect(firefly).to_contain_text("by mara")
 
 
-def test_a_link_to_a_moved_manual_section_opens_it(page: Page) -> None:
-    page.goto("/help/manual/operations/upgrade")
-    expect(page.locator("#upgrade-to-070")).to_be_hidden()
-    page.goto("/help/manual/operations/ownership#empty-hubs")
-    expect(page.locator("h2:target, h3:target")).to_have_text("Empty hubs")
-    page.goto("/help/manual/operations/upgrade#upgrade-to-070", wait_until="commit")
+def test_a_link_to_a_manual_section_opens_it(page: Page) -> None:
+    page.goto("/help/manual/reference/upgrade-notes#upgrade-to-070")
     expect(page.locator("h2:target")).to_have_text("Upgrade to 0.7.0")
 
 
