@@ -56,7 +56,6 @@ def test_a_pod_logs_a_version_that_differs(tmp_path, running):
     assert [(line["image"], line["chart"]) for line in lines] == expected
 
 
-@pytest.mark.parametrize(("tag", "is_set"), [("0.1.0", False), ("0.2.0", True), ("latest", True)])
-def test_an_image_receives_only_settings_that_it_has(tag, is_set):
-    variables = container({"image": {"tag": tag}, "hub": {"rules": ["deny oak"]}})["env"]
-    assert ("HEXHUB_APPLY_SHARED" in {each["name"] for each in variables}) is is_set
+def test_the_pods_share_one_copy_of_the_configuration():
+    variables = container({"hub": {"rules": ["deny oak"]}})["env"]
+    assert {"name": "HEXHUB_APPLY_SHARED", "value": "true"} in variables
