@@ -45,9 +45,8 @@ def reassign(
         tx, row
     ):
         row = _with_successor(tx, origin, row, now)
-    row = replace(row, grantors=row.grantors | renewed)
     own = {name: row.acts_for for name in fetches if row.acts_for == f"org:{name}"}
-    row = replace(row, grantors=row.grantors | own)
+    row = replace(row, grantors=row.grantors | renewed | own)
     tx.put(row)
     publishers.audit_change(
         tx, origin, "publisher.reassign", row, now, owner=row.acts_for, grantors=row.grantors

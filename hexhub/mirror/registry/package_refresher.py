@@ -94,10 +94,8 @@ class PackageRefresher:
     def _note_differences(self, changes: list[Due]) -> None:
         earlier, self._differing = self._differing, {}
         for each in changes:
-            listing, old = (
-                self._poller.listing(each.path.removeprefix(PACKAGES)),
-                earlier.get(each.path),
-            )
+            listing = self._poller.listing(each.path.removeprefix(PACKAGES))
+            old = earlier.get(each.path)
             self._differing[each.path] = (
                 old if old and old[0] == listing else (listing, each.checked_at)
             )

@@ -106,10 +106,8 @@ def check_read_ahead(suspension: dict[str, Any]) -> Iterator[Finding]:
     if since := suspension["since"]:
         message = f"suspended since {since[:16]}: {suspension['reason']}"
         yield Finding("read-ahead", "note", message, "fix that cause; read-ahead then catches up")
-    rows, finding = (
-        suspension.get("lagging", []),
-        partial(Finding, "read-ahead", "note", cause="lag"),
-    )
+    rows = suspension.get("lagging", [])
+    finding = partial(Finding, "read-ahead", "note", cause="lag")
     for row in rows[:SHOWN_MAX]:
         retry = f"at {row['retry_at'][:16]} UTC" if row["retry_at"] else "after the next poll"
         message = (
