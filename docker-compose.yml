@@ -1,7 +1,7 @@
 # One node:            docker compose up -d
 # Three behind HAProxy: ./secrets/secret_key_base must hold 64 random hex digits
 #   (mkdir -p secrets && openssl rand -hex 32 > secrets/secret_key_base), haproxy.cfg comes from
-#   hexhub gen-config haproxy --node hub1:4000 --node hub2:4000 --node hub3:4000 > haproxy.cfg
+#   hexhub gen-config haproxy --no-tls --node hub1:4000 --node hub2:4000 --node hub3:4000 > haproxy.cfg
 #   docker compose --profile cluster up -d hub1 hub2 hub3 proxy
 x-node: &node
   image: hexhub:${HEXHUB_VERSION:-latest}

@@ -14,6 +14,7 @@ from hexhub.cli.framework.node import Failed
 from hexhub.cli.server import service
 from hexhub.config import service_paths
 from tests.deploy.generated_config import generated
+from tests.end_to_end.support.balancers import Tls
 from tests.programs import require
 
 NODES = ["--node", "127.0.0.1:4001", "--node", "127.0.0.1:4002"]
@@ -45,8 +46,19 @@ def test_nginx_accepts_the_generated_configuration(tmp_path: Path) -> None:
 
 def test_haproxy_accepts_the_generated_configuration(tmp_path: Path) -> None:
     require("haproxy")
-    (tmp_path / "haproxy.cfg").write_text(generated("haproxy", *NODES))
+    tls, text = Tls.issue(tmp_path / "tls", "hub.example.org"), generated("haproxy", *NODES)
+    (tmp_path / "hub.example.org.pem").write_bytes(
+        tls.certificate.read_bytes() + tls.key.read_bytes()
+    )
+    assert re.findall("bind .*", text) == ["bind :443 ssl crt /etc/hexhub/tls/hub.example.org.pem"]
+    (tmp_path / "haproxy.cfg").write_text(text.replace("/etc/hexhub/tls", str(tmp_path)))
     run("haproxy", "-c", "-f", str(tmp_path / "haproxy.cfg"))
+
+
+def test_haproxy_serves_plain_http_on_request_or_for_an_http_url() -> None:
+    plain = generated("haproxy", *NODES, "--no-tls")
+    assert re.findall("bind .*", plain) == ["bind :4000"]
+    assert generated("haproxy", *NODES, HEXHUB_URL="http://hub.example.org") == plain
 
 
 def test_caddy_accepts_the_generated_configuration(tmp_path: Path) -> None:

@@ -134,7 +134,7 @@ def _haproxy(program: str, generated: str, port: int, folder: Path, tls: Tls | N
     if tls:
         (folder / "hub.pem").write_bytes(tls.certificate.read_bytes() + tls.key.read_bytes())
         listener += f" ssl crt {folder / 'hub.pem'}"
-    text = generated.replace("bind :4000", listener) + "\n"
+    text = re.sub(r"bind :\d+.*", listener, generated) + "\n"
     (folder / "haproxy.cfg").write_text(text)
     return [program, "-db", "-f", str(folder / "haproxy.cfg")]
 
