@@ -40,12 +40,26 @@ wrong_usage() {
   exit 2
 }
 
-# nodes COMMAND [OPTION]: runs scripts/nodes.py, which needs only the standard library.
+# nodes COMMAND [OPTION]: runs scripts/nodes.py, which imports the installed dependencies.
 nodes() {
-  local python="$VENV/bin/python"
-  [ -x "$python" ] || python=$(find_python) || exit 1
+  if [ ! -x "$VENV/bin/hexhub" ]; then
+    # Only a node creates this directory, and it may have outlived a deleted .venv.
+    [ -d "$ROOT/data" ] || report_no_nodes "$@"
+    ensure_installed
+  fi
   cd -- "$ROOT"
-  exec "$python" -m scripts.nodes "$@"
+  exec "$VENV/bin/python" -m scripts.nodes "$@"
+}
+
+report_no_nodes() {
+  local none="no node runs from this checkout"
+  case "$*" in
+    status) echo "$none" && exit 3 ;;
+    "status --json") echo "[]" && exit 3 ;;
+    "stop --all") echo "$none" && exit 0 ;;
+    stop) echo "${HEXHUB_NODE_NAME:-${NODE_NAME:-hex_hub1}} is not running" && exit 0 ;;
+    *) fail "$none; start one with ./scripts/cluster.sh start --detach" ;;
+  esac
 }
 
 command=${1:-help}

@@ -129,6 +129,7 @@ def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
 
 
 def test_a_fresh_checkout_reports_no_running_nodes(checkout: Checkout) -> None:
+    checkout.put_on_path("python3.11", "#!/bin/sh\nexit 1\n")  # it would lack the dependencies
     assert checkout.run("cluster.sh", "status") == (3, "no node runs from this checkout\n", "")
     assert checkout.run("cluster.sh", "status", "--json") == (3, "[]\n", "")
     assert checkout.run("cluster.sh", "stop") == (0, "hex_hub1 is not running\n", "")
@@ -229,6 +230,7 @@ def test_a_killed_node_does_not_count_and_can_be_started_again(checkout: Checkou
 
 
 def test_an_invalid_setting_prints_one_error_line(checkout: Checkout) -> None:
+    assert checkout.run("cluster.sh", "start", "--detach")[0] == 0
     code, _, errors = checkout.run("cluster.sh", "stop", HEXHUB_NODE_NMAE="x")
     assert code == 1
     assert errors == ("error: HEXHUB_NODE_NMAE is not a setting (did you mean HEXHUB_NODE_NAME?)\n")
