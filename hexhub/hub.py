@@ -381,7 +381,9 @@ class Hub:
     @property
     def lock_check(self) -> LockCheck:
         """A new lock file checker, with an empty cache."""
-        return LockCheck(self.store, self.registry.filtered.rules, self.upstreams, self.timings)
+        return LockCheck(
+            self.store, self.registry.filtered.rules, self.upstreams, self.timings, self.url
+        )
 
     @property
     def api_url(self) -> str:

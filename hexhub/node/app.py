@@ -195,7 +195,7 @@ async def open_hub(
         node, store, key = tables.node, tables.store, tables.key
         topics = TopicCounters(store)
         releases = ReleaseLists(store)
-        own = HostedRegistry(store, releases, key)
+        own = HostedRegistry(store, releases, key, config.url)
         stack.callback(own.close)
         passwords = Passwords()
         stack.callback(passwords.close)

@@ -116,7 +116,7 @@ def _signed(
     return AdvisorySummary(
         id=given.id,
         summary=given.summary,
-        url=given.html_url if safe else advisories.HTML_URL + given.id,
+        url=given.html_url if safe else advisories.osv_url(given.id),
         rating=rating,
         score=given.cvss_score,
         aliases=given.aliases,

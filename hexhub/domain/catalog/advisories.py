@@ -374,13 +374,13 @@ def _requirement(range: AdvisoryRange) -> str:
     return " and ".join(parts) or ">= 0.0.0"
 
 
-def registry_entry(row: Advisory) -> wire.Advisory:
+def registry_entry(row: Advisory, package_url: str = "") -> wire.Advisory:
     """Convert an advisory to its registry representation."""
     rating = row.cvss_rating
     return wire.Advisory(
         id=row.id,
         summary=row.summary,
-        html_url=page_url(row),
+        html_url=page_url(row, package_url),
         api_url=API_URL + row.id,
         severity=wire.Severity[rating.upper()] if rating else None,
         cvss_score=row.cvss_score,
@@ -388,14 +388,20 @@ def registry_entry(row: Advisory) -> wire.Advisory:
     )
 
 
-def page_url(row: Advisory) -> str:
-    """Return the advisory's osv.dev URL or, for an internal advisory, its own reference."""
-    if not row.id.upper().startswith(OSV_PREFIXES):
-        for kind in REFERENCE_PRIORITY:
-            for reference in row.references:
-                if reference.type == kind and reference.url.startswith(("https://", "http://")):
-                    return reference.url
-    return HTML_URL + row.id
+def page_url(row: Advisory, package_url: str = "") -> str:
+    """Return the advisory's osv.dev URL, an internal one's reference, or else its package's tab."""
+    if url := osv_url(row.id):
+        return url
+    for kind in REFERENCE_PRIORITY:
+        for reference in row.references:
+            if reference.type == kind and reference.url.startswith(("https://", "http://")):
+                return reference.url
+    return package_url and f"{package_url}?show=advisories"
+
+
+def osv_url(advisory_id: str) -> str:
+    """Return an advisory's page on osv.dev, which an internal advisory lacks."""
+    return HTML_URL + advisory_id if advisory_id.upper().startswith(OSV_PREFIXES) else ""
 
 
 def with_local_advisories(view: View, package: wire.RegistryPackage) -> wire.RegistryPackage:

@@ -41,4 +41,4 @@ def _readable_entry(row: Advisory, repository: str) -> wire.Advisory:
     is_public = {each.source for each in row.migrated().statements} == {FEED}
     if is_public and all(each.repository == repository for each in row.affected):
         return entry
-    return replace(entry, summary=row.id, html_url=advisories.HTML_URL + row.id)
+    return replace(entry, summary=row.id, html_url=advisories.osv_url(row.id))

@@ -6,18 +6,25 @@ from cluster import View
 from hexhub.domain.catalog import advisories, packages
 from hexhub.formats.packages import version
 from hexhub.formats.repository import registry as wire
-from hexhub.schema import Advisory, Package, Release, Requirement
+from hexhub.schema import PUBLIC, Advisory, Package, Release, Requirement
 
 Relevant = list[tuple[Advisory, set[int]]]
 """Advisories, each with the positions of the releases that it affects."""
 
 
 def package(
-    view: View, repository: str, name: str, only: str | None = None, *, dependencies: bool = True
+    view: View,
+    repository: str,
+    name: str,
+    only: str | None = None,
+    *,
+    dependencies: bool = True,
+    hub_url: str = "",
 ) -> wire.RegistryPackage | None:
     """Build `packages/NAME`, or return None if it has no release. `only` selects one version.
 
-    Dependencies are most of the work, and rules do not need them.
+    Dependencies are most of the work, and rules do not need them. With `hub_url`, an internal
+    advisory links to the package's page.
     """
     if only is None:
         releases = sorted_releases(view, repository, name)
@@ -26,6 +33,9 @@ def package(
     if not releases:
         return None
     relevant = relevant_advisories(view, repository, name, releases)
+    page = (
+        hub_url and f"{hub_url}/packages/{'' if repository == PUBLIC else f'{repository}/'}{name}"
+    )
     return wire.RegistryPackage(
         name=name,
         repository=repository,
@@ -37,7 +47,7 @@ def package(
             )
             for at, release in enumerate(releases)
         ),
-        advisories=tuple(advisories.registry_entry(row) for row, _ in relevant),
+        advisories=tuple(advisories.registry_entry(row, page) for row, _ in relevant),
     )
 
 

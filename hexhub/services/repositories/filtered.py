@@ -115,7 +115,8 @@ class FilteredRepositories:
     ) -> Signed:
         with self._store.view() as view:
             if path.startswith("packages/"):
-                found = registry.package(view, repository, path.removeprefix("packages/"))
+                name = path.removeprefix("packages/")
+                found = registry.package(view, repository, name, hub_url=self._own.hub_url)
                 if found is None:
                     raise NotFound
                 blocked = hosted_verdicts.of_package(view, rules, found, self.rules.now())

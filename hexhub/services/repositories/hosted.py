@@ -49,7 +49,10 @@ MEMO_MAX = 20_000
 
 
 class HostedRegistry:
-    def __init__(self, store: Store, releases: ReleaseLists, key: RegistryKey) -> None:
+    def __init__(
+        self, store: Store, releases: ReleaseLists, key: RegistryKey, hub_url: str = ""
+    ) -> None:
+        self.hub_url = hub_url
         self._store = store
         self._releases = releases
         self._key = key
@@ -124,7 +127,7 @@ class HostedRegistry:
 
     def _build_package(self, repository: str, name: str) -> SignedResource:
         with self._store.view() as view:
-            package = registry.package(view, repository, name)
+            package = registry.package(view, repository, name, hub_url=self.hub_url)
         if package is None:
             raise NotFound
         return self._sign(wire.encode_package(package))

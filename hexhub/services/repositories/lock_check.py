@@ -105,8 +105,10 @@ class LockCheck:
         rules: ActiveRules,
         upstreams: NamedUpstreams,
         timings: Timings,
+        hub_url: str,
         viewer: Viewer = viewers.UNRESTRICTED,
     ) -> None:
+        self._hub_url = hub_url
         self._viewer = viewer
         self._timings = timings
         self._store = store
@@ -117,7 +119,9 @@ class LockCheck:
 
     def for_viewer(self, viewer: Viewer) -> LockCheck:
         """Return a check that treats the hosted packages hidden from a viewer as missing."""
-        return LockCheck(self._store, self._rules, self._upstreams, self._timings, viewer)
+        return LockCheck(
+            self._store, self._rules, self._upstreams, self._timings, self._hub_url, viewer
+        )
 
     async def check(
         self,
@@ -385,7 +389,9 @@ class LockCheck:
                     return RegistryFacts(not_checked=OTHER_REPOSITORY)
                 if hosted is not None:
                     return RegistryFacts(hidden=True, not_checked=None if public else NO_UPSTREAM)
-            package = registry.package(view, repository, name, locked.version)
+            package = registry.package(
+                view, repository, name, locked.version, hub_url=self._hub_url
+            )
             rules, now = self._rules.for_repository(repository), self._rules.now()
             verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)
         release = package.releases[0] if package else None

@@ -182,7 +182,7 @@ def package_show(hub: Hub, view: View, viewer: Viewer, package: Package, today: 
             for owner in owners.all_of(view, package)
         ],
         "security_advisories": [
-            advisory(row, package.repository, package.name)
+            advisory(hub, row, package.repository, package.name)
             for row in newest_advisories(view, package.repository, package.name)
         ],
     }
@@ -274,7 +274,7 @@ def release_show(hub: Hub, view: View, viewer: Viewer, release: Release, counted
         "provenance": provenance.serialize(build_provenance) if build_provenance else None,
         "downloads": counted,
         "security_advisories": [
-            advisory(row, release.repository, release.package)
+            advisory(hub, row, release.repository, release.package)
             for row in newest_advisories(view, release.repository, release.package)
             if advisories.affects(row, release)
         ],
@@ -287,7 +287,7 @@ def newest_advisories(view: View, repository: str, name: str) -> list[Advisory]:
     return sorted(found, key=lambda row: (row.published_at, row.id), reverse=True)
 
 
-def advisory(row: Advisory, repository: str, name: str) -> Object:
+def advisory(hub: Hub, row: Advisory, repository: str, name: str) -> Object:
     """Render an advisory, with timestamps in whole seconds."""
 
     def whole(moment: datetime | None) -> str | None:
@@ -306,7 +306,7 @@ def advisory(row: Advisory, repository: str, name: str) -> Object:
         "references": [{"type": one.type, "url": one.url} for one in row.references],
         "affected": advisories.requirements(row, repository, name),
         "api_url": advisories.API_URL + row.id,
-        "html_url": advisories.HTML_URL + row.id,
+        "html_url": advisories.page_url(row, package_html_url(hub, repository, name)),
     }
 
 

@@ -8,6 +8,7 @@ from tests.hexhub.domain.lifecycle.moves import move
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.registry import registry_package, versions
+from tests.support.advisories import record
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
@@ -112,3 +113,16 @@ async def test_advisories_and_their_updates_follow_a_moved_package(hub, mara):
     corrected = {"package": {"ecosystem": "Hex", "name": "acorn"}, "versions": ["0.9.0"]}
     await put(hub, advisory(affected=[corrected]))
     assert await worst("zenith/acorn") is None
+
+
+async def test_an_internal_advisory_links_to_its_packages_tab(hub: TestHub, mara: Person) -> None:
+    await publish(mara, "1.0.0")
+    await put(hub, record("ACME-2027-2", "acorn"))
+    tab = f"{hub.hub.url}/packages/acorn?show=advisories"
+
+    (signed,) = (await registry_package(hub, "acorn")).advisories
+    (listed,) = (await mara.get("/api/packages/acorn")).value["security_advisories"]
+    report = await mara.post("/api/check?fail=none", data=mix_lock({"acorn": "1.0.0"}))
+
+    assert (signed.html_url, listed["html_url"]) == (tab, tab)
+    assert tab in report.body.decode()
