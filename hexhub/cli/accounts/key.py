@@ -7,7 +7,15 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup, example
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import (
+    Failed,
+    Options,
+    as_json,
+    format_table,
+    print_warnings,
+    quote_segment,
+    show,
+)
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
@@ -31,6 +39,12 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     if (user_name is None) == (org is None):
         raise click.UsageError("specify the key's owner: --user NAME or --org NAME")
     return {"user": user_name} if user_name else {"org": str(org)}
+
+
+DEFAULT_PERMISSION_NOTE = (
+    "this key has the permission api: it can publish and make every other API change that its "
+    "owner can, but cannot fetch private packages. To choose, add --preset or --permission."
+)
 
 
 @key.command("create")
@@ -94,6 +108,8 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
+    if not wanted:
+        print_warnings({"notes": [DEFAULT_PERMISSION_NOTE]})
 
 
 def _expand_preset(

@@ -34,6 +34,7 @@ from hexhub.schema import (
 )
 
 PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9._-]*")
+NAME_RULE = "use letters, digits, dots, - and _, at most 128"
 PACKAGE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,127}")
 """Wider than this hub's own rule: hex.pm once allowed capitals."""
 ENTRIES_PER_PACKAGE_MAX = 10
@@ -60,9 +61,14 @@ REMOVE_MAX = 200
 def project_name(given: str) -> str:
     """Validate a project name and return it in lowercase. Raises Invalid."""
     name = given.lower()
-    if not PROJECT_NAME.fullmatch(name) or len(name) > NAME_LENGTH_MAX:
-        raise Invalid({"project": "use letters, digits, dots, - and _, at most 128"})
+    if not is_project_name(name):
+        raise Invalid({"project": NAME_RULE})
     return name
+
+
+def is_project_name(name: str) -> bool:
+    """Whether an upload can name this project."""
+    return bool(PROJECT_NAME.fullmatch(name)) and len(name) <= NAME_LENGTH_MAX
 
 
 def ref_name(given: str | None) -> str:

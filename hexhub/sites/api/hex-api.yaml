@@ -7488,10 +7488,16 @@ components:
           enum:
           - api
           - package
-          - repository
+          - releases
           - repositories
+          - repository
+          - fetch
           - docs
+          - mcp
+          - project
           - organization
+          - hub
+          - admin
           - publish
           - feed
           - badge

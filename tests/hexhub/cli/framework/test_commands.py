@@ -260,7 +260,7 @@ async def test_a_key_is_created_listed_and_revoked(node: Node, name: str) -> Non
     await _user(node, name)
     created = await node("key", "create", "laptop", "--user", name)
     assert re.fullmatch(r"[0-9a-f]{32}\n", created.out)
-    assert created.err == ""
+    assert created.err.startswith("note: this key has the permission api")
     key = Person(node.hub, None, created.out.strip())
     assert (await key.get("/api/users/me")).value["username"] == name
     listed = json.loads((await node("key", "list", "--user", name, "--json")).out)
@@ -385,3 +385,20 @@ async def test_operator_changes_are_recorded_in_the_audit_log(node: Node, name: 
     with node.hub.hub.store.view() as view:
         actions = {row.action for row in view.scan(AuditRecord) if row.by == node.audit_actor}
     assert {"user.create", "key.generate"} <= actions
+
+
+async def test_key_create_names_the_default_permission_and_refuses_an_unusable_project(
+    node: Node, name: str
+) -> None:
+    await _user(node, name)
+    await node("org", "create", f"{name}_org", "--admin", name)
+    create = "key", "create", "--org", f"{name}_org"
+
+    assert "can publish" in (await node(*create, "default")).err
+    assert (await node(*create, "lock", "--permission", f"project:{name}_org/shop")).err == ""
+    for project in ("*", "a b!"):
+        refused = await node(*create, "bad", "--permission", f"project:{name}_org/{project}")
+        assert (refused.code != DONE, "no project can have this name" in refused.err) == (
+            True,
+            True,
+        )

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from hexhub.node import app
+from hexhub.schema.access_types import PERMISSION_TYPES
 from hexhub.sites.api import openapi, testing
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
@@ -114,3 +115,8 @@ async def test_responses_to_generated_requests_match_the_openapi_document(
         assert b"Tested: 0" not in output
 
         assert hub.faults == []
+
+
+def test_every_permission_domain_is_described() -> None:
+    domain = described()["components"]["schemas"]["Permission"]["properties"]["domain"]
+    assert domain["enum"] == list(PERMISSION_TYPES)
