@@ -1,15 +1,18 @@
-"""Resolves the repository of requirements that do not name one, as rebar3 and Gleam write them."""
+"""Checks requirements on hosted packages, and resolves a repository that rebar3 or Gleam omits."""
 
 from __future__ import annotations
 
 import dataclasses
 from collections.abc import Collection, Mapping
+from itertools import chain
 
 import msgspec
 
 from cluster import View
 from hexhub.domain.publishing.candidates import Candidate
-from hexhub.schema import PUBLIC, Package, Requirement, StagedRelease
+from hexhub.errors import Malformed
+from hexhub.formats.packages import version
+from hexhub.schema import PUBLIC, Package, Release, Requirement, StagedRelease
 
 
 def resolve(view: View, repository: str, candidate: Candidate) -> Candidate:
@@ -52,3 +55,35 @@ def with_repositories(
         for each in requirements
     )
     return tuple(sorted(changed, key=lambda each: (each.repository, each.package)))
+
+
+def find_unsatisfied(view: View, release: Release) -> str | None:
+    """Return a warning if no release of a sibling, in the same repository, satisfies a requirement.
+
+    It is no error, because a release job may publish its libraries in any order.
+    """
+    unsatisfied = [
+        f"{each.package} {each.requirement}"
+        for each in release.requirements
+        if each.repository == release.repository
+        and view.get(Package, each.repository, each.package)
+        and not _is_satisfied(view, each)
+    ]
+    if not unsatisfied:
+        return None
+    return (
+        f"no published release satisfies {', '.join(unsatisfied)}, so projects cannot use "
+        f"{release.package} {release.version} until you publish one"
+    )
+
+
+def _is_satisfied(view: View, needed: Requirement) -> bool:
+    rows = view.scan(Release, needed.repository, needed.package)
+    staged = view.scan(StagedRelease, needed.repository, needed.package)
+    try:
+        requirement = version.Requirement.parse(needed.requirement)
+        return any(
+            requirement.matches(version.Version.parse(each.version)) for each in chain(rows, staged)
+        )
+    except Malformed:  # an imported release's version
+        return True

@@ -182,7 +182,9 @@ async def _publish(
         storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
     )
     if isinstance(published, approvals.Staged):
-        return api_approvals.publish_response(call, published, storing.message())
+        with hub.store.view() as view:
+            warnings = storing.message(), requirements.find_unsatisfied(view, published.row.release)
+        return api_approvals.publish_response(call, published, "; ".join(filter(None, warnings)))
     release = published.release
     if (found := storing.message()) is not None:
         call.message = responses.quoted_message(found)
@@ -195,6 +197,8 @@ async def _publish(
         # Only a public package has an `owner`, so the publisher has not forgotten the organization.
         is_new = published.is_new_package and not (owner and release.repository == PUBLIC)
         if warning := private_names.find_warning(view, call.actor, release, is_new=is_new):
+            responses.prepend_message(call, warning)
+        if warning := requirements.find_unsatisfied(view, release):
             responses.prepend_message(call, warning)
     return responses.resource(
         call,

@@ -60,3 +60,19 @@ async def test_a_package_awaiting_approval_never_resolves_to_its_public_namesake
     assert response.errors["requirements"] == {
         "inner": 'package does not exist in repository "acme"'
     }
+
+
+async def test_a_requirement_that_no_sibling_satisfies_causes_a_warning(hub, mara):
+    async def publish(name, version, **needs):
+        needs = {each: Requirement(text, repository="acme") for each, text in needs.items()}
+        response = await mara.publish(package(name, version, requirements=needs), repository="acme")
+        assert response.status == 201
+        return response.headers.get("x-hex-message", "")
+
+    await hub.organization("acme", mara)
+    await publish("core", "1.0.0")
+
+    assert await publish("web", "1.0.0", core="~> 1.0") == ""
+    assert "no published release satisfies core ~> 2.0" in await publish(
+        "web", "2.0.0", core="~> 2.0"
+    )
