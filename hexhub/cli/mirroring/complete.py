@@ -38,7 +38,7 @@ def complete() -> None:
 def turn_on(options: Options, wait: bool, as_json: bool) -> None:
     """Turn on the complete mirror for all nodes.
 
-    All of hex.pm needs about 30 GB. Exit code 1 with --wait: the fill needs an operator.
+    Allow 50 GB for all of hex.pm. Exit code 1 with --wait: the fill needs an operator.
     """
     _report(options, options.request("POST", PATH, body={"enabled": True}), wait, as_json)
 

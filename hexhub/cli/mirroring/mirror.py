@@ -50,7 +50,7 @@ EXPORT_HINT = (
 STATUS_LABELS = {"had": "already cached"}
 CIRCUIT_STATES = {
     "closed": "in use (circuit closed)",
-    "open": "requests paused after failures (circuit open)",
+    "open": "requests suspended after failures (circuit open)",
 }
 
 

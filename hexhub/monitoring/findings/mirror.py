@@ -142,9 +142,10 @@ def _describe_outage(status: dict[str, Any]) -> str:
         return ""
     as_of, files = str(status["complete_at"] or "")[:16].replace("T", " "), status["files"]
     share = "all" if status["stored"] == files else f"{status['stored']:,} of the"
+    since = ", and was complete as of" if share == "all" else ". It was last complete on"
     return (
         f"The complete mirror holds {share} {files:,} files that the upstream listed"
-        + (f", and was complete as of {as_of} UTC." if as_of else ".")
+        + (f"{since} {as_of} UTC." if as_of else ".")
         + " Newer releases, and documentation that is not cached, are unavailable."
     )
 

@@ -105,7 +105,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
             words, mark = "failing", "warn"
     else:
         words, mark = (
-            ("paused after failures" if circuit.state == "open" else "retrying"),
+            ("unreachable" if circuit.state == "open" else "retrying"),
             "bad",
         )
     return {

@@ -75,7 +75,7 @@ def build(view: View, today: date, stored_now: Mapping[str, int]) -> Usage:
         _figure("Downloads", "tarballs per day", DOWNLOADS, counts, totals),
         _figure(
             "Cache savings",
-            "upstream traffic per day",
+            "bytes sent from the cache per day",
             {SAVED_BYTES: "Saved"},
             counts,
             totals,
