@@ -68,6 +68,9 @@ async def profile(call: Call) -> StreamResponse:
     if not actor.anonymous and not permissions.may_fetch_public(actor):
         raise Unauthenticated("this key cannot fetch packages")
     samples = await _sample_packages(hub)
+    has_installers = hub.mirror is not None and await hub.mirror.installers.are_available(
+        is_offline=hub.mirror.upstream.settings.offline
+    )
     with hub.store.view() as view:
         organizations = _organizations(view, actor)
         packages = permissions.fetchable_packages(view, actor)
@@ -87,6 +90,7 @@ async def profile(call: Call) -> StreamResponse:
         {
             "fingerprint": hub.keys.fingerprint,
             "has_upstream": hub.mirror is not None,
+            "has_installers": has_installers,
             "has_open_mirror": hub.mirror is not None and hub.anonymous.reads_mirror,
             "organizations": [*organizations, *packages],
             "packages": packages,

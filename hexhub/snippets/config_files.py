@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from textwrap import indent
 
 from hexhub.domain.catalog import snippets as dependencies
 from hexhub.formats.git import git_names
@@ -34,15 +35,15 @@ def rebar3_selector(target: Target) -> str:
 
 def mix_options(target: Target) -> str:
     """The project options beside a selector. Alone, `api_url` would apply to a hex.pm sign-in."""
+    guard = setup_script.render_file(setup_script.MIX_GUARD, target.url).strip()
+    tasks = (f'"{task}": ["hexhub", "{task}"]' for task in setup_script.GUARDED_TASKS)
+    aliases = indent(",\n".join([f"hexhub: {guard}", *tasks]), "  ")
     return f"""\
 # Prevents publishing to hex.pm.
 hex: [api_url: "{target.url}/api"],
-# Makes editors fetch from the hub.
 aliases: [
-  "deps.get": [
-    {setup_script.LOAD_SELECTOR},
-    "deps.get"
-  ]
+  # Loads the HexHub selector for editors, and stops without it.
+{aliases}
 ],"""
 
 
@@ -121,7 +122,7 @@ def mirror_dockerfile(target: Target) -> str:
     """Dockerfile steps that fetch dependencies through the mirror."""
     return (
         f"ENV {commands.mirror_variables(target)}\n"
-        f"RUN {commands.mirror_builds(target)}\n"
+        f"RUN {' && '.join(recipes.install_builds(target, is_configured=True))}\n"
         f"RUN {recipes.use_mirror(target)} && mix deps.get"
     )
 

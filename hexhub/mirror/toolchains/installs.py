@@ -6,6 +6,7 @@ list. Older Mix versions verify the signature; Elixir 1.19 does not request it.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import binascii
 import hashlib
@@ -39,6 +40,8 @@ LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 64 * 1024 * 1024
 SELECTED_MAX = 100
 HOUR = timedelta(hours=1)
+AVAILABILITY_TIMEOUT = timedelta(seconds=5)
+"""A setup waits for this, and load balancers retry a read after 10 seconds."""
 
 _known_digests: LRUCache[bytes, str] = LRUCache(1000)
 """SHA-512 by SHA-256, which is the same for every mirror."""
@@ -72,6 +75,17 @@ class Installers:
                 raise
         self._cache.failures.clear_error(path)
         return await self._cache.get(path, policy)
+
+    async def are_available(self, *, is_offline: bool) -> bool:
+        """Whether `mix local.hex` can use this hub. A cached list counts during an outage."""
+        # An import may have only the list of the older Elixir that the site uses.
+        names = ("hex.csv", "hex-1.x.csv") if is_offline else ("hex.csv",)
+        if any((row := self._index.get_any(f"installs/{each}")) and row.size for each in names):
+            return True
+        with suppress(HubError, TimeoutError):
+            async with asyncio.timeout(AVAILABILITY_TIMEOUT.total_seconds()):
+                return (await self._list("hex.csv", "hex.csv")).row.size > 0
+        return False
 
     async def _digest(self, row: CachedFile) -> str:
         """Return the SHA-512 of a cached build. Raises Unavailable."""

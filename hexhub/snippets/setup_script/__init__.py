@@ -25,10 +25,15 @@ NEWEST_HEX, NEWEST_REBAR3 = "2.6.0", "3.28.0"
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""
 MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"
+MIX_GUARD = "guard.exs"
+"""The `hexhub` alias. It loads the selector once, because a second `loadconfig` would discard
+`runtime.exs`, and stops without one. It allows a machine that already uses the hub, such as a bot,
+and an unpacked package, which has no `config/`: `mix archive.install` runs `deps.get` in it."""
+GUARDED_TASKS = ("deps.get", "deps.update", "hex.publish", "hex.user")
 EMBEDDED = (
     *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
     *("config_path.exs", "mix_edits.exs", "project_dependencies.exs", "fetch_check.exs"),
-    *(MIX_SELECTOR, REBAR3_SELECTOR),
+    *(MIX_SELECTOR, MIX_GUARD, REBAR3_SELECTOR),
 )
 STRAY_VARIABLES = (
     *("HEX_MIRROR", "HEX_MIRROR_URL", "HEX_TRUSTED_MIRROR", "HEX_TRUSTED_MIRROR_URL"),
@@ -40,8 +45,6 @@ READING_TASKS = (
     "hex[.](info|search|docs|package|outdated|user whoami|owner (list|packages))"
 )
 """Matches the arguments with which mix only reads the API, and so receives a laptop's key."""
-LOAD_SELECTOR = 'fn _ -> Process.get(:hub_selected) || Mix.Task.run("loadconfig") end'
-"""The first step of the `deps.get` alias. A second `loadconfig` would discard `runtime.exs`."""
 
 
 def profile_name(url: str) -> str:
@@ -79,7 +82,7 @@ def render_file(
         "NEWEST_HEX": NEWEST_HEX,
         "NEWEST_REBAR3": NEWEST_REBAR3,
         "READING_TASKS": READING_TASKS,
-        "LOAD_SELECTOR": _escape(LOAD_SELECTOR),
+        "GUARDED_TASKS": " ".join(GUARDED_TASKS),
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),

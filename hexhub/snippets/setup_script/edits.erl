@@ -54,10 +54,11 @@ offer_edits(Edits, Question, Options) ->
      || #{file := File, lines := Lines} <- Edits],
     Automatic = [Edit || #{content := Content} = Edit <- Edits, Content /= manual],
     Applied = [Edit || Automatic /= [], confirm(Question, Options), Edit <- Automatic],
-    [write(File, with_line_endings(read(File), Content)) || #{file := File, content := Content} <- Applied],
     Updated = lists:uniq([File || #{file := File} <- Applied]),
-    [print("Updated ~ts. Commit it.", [File]) || File <- Updated],
-    [print("~ts still needs: ~ts", [File, lists:last(string:lexemes(Lines, "\n"))])
+    Created = [File || File <- Updated, not filelib:is_regular(File)],
+    [write(File, with_line_endings(read(File), Content)) || #{file := File, content := Content} <- Applied],
+    [print("~ts ~ts.", [case lists:member(File, Created) of true -> "Created"; false -> "Updated" end, File]) || File <- Updated],
+    [print("~ts still needs: ~ts", [File, re:replace(Lines, "\\A(?:[#%].*\\n)+", "")])
      || #{file := File, lines := Lines} <- Edits -- Applied, lists:member(File, Updated)],
     [print("~ts was not changed. Add its lines yourself.", [File])
      || File <- lists:uniq([File || #{file := File, kind := Kind} <- Edits, Kind /= organization]) -- Updated],
@@ -145,20 +146,36 @@ upgrade_selector(File, Selector) ->
     edit(recommended, File, lists:join("\n", ["# In the selector, as on " ?PUBLIC_URL "/setup" | Lines]),
          [Upgraded || lists:all(fun({Pattern, _, _}) -> matches(Source, Pattern) end, Changes)]).
 
-mix_options(#{file := File}, Names) ->
+mix_options(#{file := File, selector := Selector}, Names) ->
     Organization = case Names of [Name] -> [Name]; [] -> []; _ -> ["ORGANIZATION"] end,
+    Guard = string:replace(string:trim(embedded("guard.exs")), ?PUBLIC_URL, project_url()),
     [{required, [hex, api_url], "\"" ?PUBLIC_URL "/api\""} || not pins_api_url(File)] ++
-        [{recommended, [aliases, 'deps.get'], "[@LOAD_SELECTOR@, \"deps.get\"]"}] ++
+        [{recommended, [aliases, hexhub], string:replace(Guard, "config/config.exs", committed_name(Selector))}] ++
         [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
 
+%% In an umbrella's child, the shared file has an absolute path.
+committed_name(File) ->
+    case filename:pathtype(File) of
+        absolute -> path(filename:basename(filename:dirname(File)), filename:basename(File));
+        _ -> File
+    end.
+
+guarded_tasks() ->
+    string:lexemes("@GUARDED_TASKS@", " ").
+
 purpose(hex) -> "Prevents publishing to hex.pm";
-purpose(aliases) -> "Makes editors fetch from the hub";
+purpose(aliases) -> "Loads the HexHub selector for editors, and stops without it";
 purpose(package) -> "Prevents a public release".
 
 option_edit(File, {Kind, [Section, Key], Code}, Source) ->
-    Lines = format("# ~ts. Merge it with any other ~p: option.~n~p: [~ts: ~ts],",
-                   [purpose(Section), Section, Section, string:replace(format("~p", [Key]), "'", "\"", all), Code]),
-    edit(Kind, File, Lines, case matches(Code, "\"ORGANIZATION\"") of true -> manual; false -> Source end).
+    Entry = format("~p: ~ts", [Key, Code]),
+    Aliases = [Entry | [["\"", Task, "\": [\"hexhub\", \"", Task, "\"]"] || Task <- guarded_tasks()]],
+    Value = case Section of
+                aliases -> ["\n  ", re:replace(utf8(lists:join(",\n", Aliases)), "\n(?=.)", "\n  ", [global]), "\n"];
+                _ -> utf8(Entry)
+            end,
+    Lines = [format("# ~ts. Merge it with any other ~p: option.~n~p: [", [purpose(Section), Section, Section]), Value, "],"],
+    edit(Kind, File, Lines, case matches(utf8(Code), "\"ORGANIZATION\"") of true -> manual; false -> Source end).
 
 %%% rebar3
 

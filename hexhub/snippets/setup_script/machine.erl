@@ -6,15 +6,15 @@ variables(Dir) ->
      | [{"HEX_CACERTS_PATH", File} || File <- [path(Dir, "cacerts.pem")], filelib:is_regular(File)]].
 
 %% `mix local.hex` reads it. As in select.script, the user's own value takes precedence.
-builds_variable(#{has_upstream := HasUpstream}) ->
-    [{"HEX_BUILDS_URL", ?HUB} || HasUpstream, os:getenv("HEX_BUILDS_URL", "") == ""].
+builds_variable(#{has_installers := HasInstallers}) ->
+    [{"HEX_BUILDS_URL", ?HUB} || HasInstallers, os:getenv("HEX_BUILDS_URL", "") == ""].
 
-shell_environment(Dir, #{has_upstream := HasUpstream}) ->
+shell_environment(Dir, #{has_installers := HasInstallers}) ->
     native(["# Selects this profile for every project. HEX_API_KEY belongs to the previous HEX_API_URL.\n",
             [["[ \"${HEX_API_URL:-}\" = ", quote(Url), " ] || "] || Url <- api_urls()], "unset HEX_API_KEY\n"
             "unset " ?STRAY_VARIABLES "\n",
             [["export ", Name, "=", quote(Value), "\n"] || {Name, Value} <- variables(Dir)],
-            [["[ -n \"${HEX_BUILDS_URL:-}\" ] || export HEX_BUILDS_URL=", quote(?HUB), "\n"] || HasUpstream],
+            [["[ -n \"${HEX_BUILDS_URL:-}\" ] || export HEX_BUILDS_URL=", quote(?HUB), "\n"] || HasInstallers],
             ["erl -noshell -noinput -eval 'D = os:getenv(\"HEX_HOME\"), file:script(D ++ \"/cacerts.script\", "
              "[{list_to_atom(\"Dir\"), D}]), halt()' >/dev/null 2>&1 || true\n" || filelib:is_regular(path(Dir, "cacerts.script"))],
             "command -v rebar3 >/dev/null || export PATH=\"$PATH:$HEX_HOME/bin\"\n"]).

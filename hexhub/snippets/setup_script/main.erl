@@ -121,11 +121,12 @@ setup(Arguments, Dir, Options) ->
     report_old_setup(Dir),
     %% A job may not be able to load its project yet, so only its profile is checked.
     Projects = [Project || is_laptop(Dir, Options), Project <- projects()],
+    Before = file_contents(Projects),
     case is_laptop(Dir, Options) of
         true -> offer_selectors(Projects, Names, Dir, New, Options);
         false -> [warn("~ts", [Problem]) || Problem <- other_hub_problems(active_selectors(default_projects()))]
     end,
-    describe_nested_projects(Projects, Dir),
+    is_laptop(Dir, Options) andalso describe_nested_projects(Projects, Dir),
     Result =
         case project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) of
             [] -> check_new_profile(Projects, Dir, New, Options);
@@ -134,8 +135,11 @@ setup(Arguments, Dir, Options) ->
     case Result of
         ok -> print("Setup succeeded. To check it later: ~ts status", [saved_command(Dir)]);
         {unchecked, Reason} -> warn("The profile was saved, but no fetch was checked: ~ts.", [Reason]);
-        {failed, Failure} -> fail("The profile was saved, but the setup is incomplete. ~ts", [Failure])
+        {failed, Failure} ->
+            describe_commit(Projects, Before),
+            fail("The profile was saved, but the setup is incomplete. ~ts", [Failure])
     end,
+    describe_commit(Projects, Before),
     is_laptop(Dir, Options) orelse select_for_machine(Dir, New, Options).
 
 is_laptop(Dir, Options) ->

@@ -1,7 +1,7 @@
 # Plans the edits of mix projects, and writes no project file. It evaluates each file before and
 # after an edit, and rejects an edit that changes anything else.
 defmodule HexHub.Edits do
-  @first_step "@LOAD_SELECTOR@"
+  @guarded_tasks ~w(@GUARDED_TASKS@)a
 
   def plan({:selector, project, file, candidates}) do
     original = with {:ok, text} <- File.read(file), do: text, else: (_ -> "import Config\n")
@@ -32,7 +32,20 @@ defmodule HexHub.Edits do
 
   defp in_project(file, function), do: File.cd!(Path.dirname(file), function)
 
-  defp add_option(source, {[section, key] = keys, code, purpose} = option) do
+  # The aliases are one edit, because the others fail without the first.
+  defp add_option(source, {[:aliases, :hexhub] = keys, code, purpose}) do
+    current = format_like(source, without_released_step(source), "mix.exs")
+    aliases = load_project(current)[:aliases] || []
+    edited = List.foldr(@guarded_tasks, current, &guard_task(&2, &1, aliases[&1]))
+
+    cond do
+      aliases[:hexhub] == nil -> try_option(edited, {keys, code, purpose}, & &1)
+      edited == source -> :unneeded
+      true -> edited
+    end
+  end
+
+  defp add_option(source, {[section, key], code, _} = option) do
     config = load_project(source)
     {value, _} = Code.eval_string(code)
     current = config[section][key]
@@ -41,38 +54,30 @@ defmodule HexHub.Edits do
       section == :package and (config[:package] == nil or current != nil) -> :unneeded
       current == value -> :unneeded
       current == nil -> try_option(source, option, value)
-      section == :aliases -> extend_alias(source, keys, purpose, hd(value), current)
       true -> :manual
     end
   end
 
-  # 0.7.0 always loaded the configuration again, which discarded the values of runtime.exs.
-  defp extend_alias(source, keys, _, step, ["loadconfig" | rest]) do
-    old = ~r/("deps\.get":\s*\[\s*)"loadconfig"(,?\s*)/
+  defp guard_task(source, _, ["hexhub" | _]), do: source
 
-    # A teammate's saved script of 0.7.0 adds its step before the current one.
-    if source =~ ":hub_selected" do
-      check_option(source, String.replace(source, old, "\\1"), keys, rest)
-    else
-      edited = String.replace(source, old, "\\1" <> @first_step <> "\\2")
-      check_option(source, edited, keys, [step | rest])
-    end
+  defp guard_task(source, task, steps) do
+    code = if steps, do: ~s("hexhub"), else: ~s(["hexhub", "#{task}"])
+    try_option(source, {[:aliases, task], code, nil}, ["hexhub" | steps || ["#{task}"]])
   end
 
-  defp extend_alias(source, keys, purpose, step, current) do
-    if is_function(hd(current)) and source =~ ":hub_selected",
-      do: :unneeded,
-      else: try_option(source, {keys, @first_step, purpose}, [step | current])
+  # Up to 0.11.0, `deps.get` loaded the configuration itself.
+  defp without_released_step(source) do
+    step = ~S/fn _ ->\s+Process.get\(:hub_selected\)\s+\|\|\s+Mix.Task.run\("loadconfig"\)\s+end/
+
+    source
+    |> String.replace(~r/("deps\.get":\s*\[)(?:\s*(?:"loadconfig"|#{step}),\s*)+/, "\\1")
+    |> String.replace(~r/^[ \t]*# Makes editors fetch from the hub\.\r?\n/m, "")
   end
 
-  defp try_option(source, {keys, _, _} = option, value) do
+  defp try_option(source, {[section, key], _, _} = option, value) do
     encoder = &{:ok, {:literal, &2, [&1]}}
     tree = Code.string_to_quoted!(source, columns: true, literal_encoder: encoder)
-    check_option(source, insert(source, tree, {:project, [], []}, option), keys, value)
-  end
-
-  defp check_option(source, edited, [section, key], value) do
-    edited = format_like(source, edited, "mix.exs")
+    edited = format_like(source, insert(source, tree, {:project, [], []}, option), "mix.exs")
     expect = &Keyword.put(&1, section, put_in(&1[section] || [], [key], value))
     if preserves?(&load_project/1, source, edited, expect), do: edited, else: :manual
   end
@@ -93,20 +98,24 @@ defmodule HexHub.Edits do
         rest = Enum.join([right | below], "\n")
         [space] = Regex.run(~r/\A\s*/, rest)
         comma = if space == "", do: ", ", else: ","
-        entry = entry(keys, code) <> if(elements == [], do: "", else: comma)
         [indent] = Regex.run(~r/\A\s*/, line)
+        entry = String.replace(entry(keys, code), ~r/\n(?=.)/, "\n#{indent}  ")
 
         lines =
-          if space =~ "\n",
-            do: ["#{left}#{space}# #{purpose}."],
-            else: ["#{indent}# #{purpose}.", left]
+          cond do
+            purpose == nil -> [left]
+            space =~ "\n" -> ["#{left}#{space}# #{purpose}."]
+            true -> ["#{indent}# #{purpose}.", left]
+          end
 
-        Enum.join(above ++ lines, "\n") <> space <> entry <> rest
+        Enum.join(above ++ lines, "\n") <>
+          space <> entry <> if(elements == [], do: "", else: comma) <> rest
     end
   end
 
   defp entry([], code), do: code
   defp entry([key], code), do: "#{String.trim_leading(inspect(key), ":")}: #{code}"
+  defp entry([:aliases, key], code), do: "aliases: [\n  #{entry([key], code)}\n]"
   defp entry([key | rest], code), do: entry([key], "[#{entry(rest, code)}]")
 
   defp find_list({:literal, _, [elements]} = list, _) when is_list(elements), do: list

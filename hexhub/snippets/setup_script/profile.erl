@@ -44,7 +44,7 @@ read_profile(Dir) ->
     Id = lists:concat([?NAME, "-", erlang:phash2(Dir)]),
     Empty = #{id => Id, name => ?NAME, url => ?HUB, key => nil, issued => false, public_key => ?PUBLIC_KEY,
               authorities => [], organizations => [], vendors => [], default_organizations => [],
-              names => [?NAME], signs_in => false, restored => restored_caches(Dir)},
+              names => [?NAME], signs_in => false, has_installers => false, restored => restored_caches(Dir)},
     hd([maps:merge(Empty, Stored) || #{} = Stored <- terms_or_empty(path(Dir, ?STATE))] ++ [Empty]).
 
 require_profile(Dir) ->

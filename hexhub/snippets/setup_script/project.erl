@@ -86,7 +86,7 @@ has_selector(#{selector := File}) ->
 has_old_selector(#{selector := File}) ->
     exposes_sign_in(File) orelse not has_marker(File).
 
-%% The selector sets it, so that the `deps.get` alias does not load the configuration again.
+%% The selector sets it, so that the `hexhub` alias knows that it ran.
 has_marker(File) ->
     matches(code(File), ":hub_selected\\b").
 

@@ -8,9 +8,26 @@ describe_selection(Projects, Dir) ->
                                      {_, Files} -> lists:join(", ", Files)
                                  end]),
     [Project || #{tool := mix, file := File} = Project <- Selecting,
-                has_old_selector(Project) orelse not has_marker(File) orelse
-                    matches(code(File), "\"deps.get\":\\s*\\[\\s*\"loadconfig\"")] == [] orelse
-        warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]).
+                has_old_selector(Project) orelse not matches(code(File), "\\bhexhub:")] == [] orelse
+        warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]),
+    [warn("Git does not track ~ts, so a clone would lack the selector. Run: ~ts", [File, git_add([File])])
+     || File <- untracked_selectors(Projects)].
+
+%% `git commit -a` omits them.
+untracked_selectors(Projects) ->
+    [File || [_ | _] = Git <- [os:find_executable("git")],
+             File <- lists:usort([Selector || #{selector := Selector} = Project <- Projects, has_selector(Project)]),
+             matches(capture([Git, "ls-files", "-t", "--others", "--", File], []), "(?m)^\\? ")].
+
+git_add(Files) ->
+    ["git add" | [[" ", case matches(utf8(File), "\\A[\\w./-]+\\z") of true -> File; false -> quote(File) end] || File <- Files]].
+
+file_contents(Projects) ->
+    [{File, read(File)} || File <- lists:usort([Each || #{file := Own, selector := Selector} <- Projects, Each <- [Own, Selector]])].
+
+describe_commit(Projects, Before) ->
+    Files = lists:usort([File || {File, _} <- file_contents(Projects) -- Before] ++ untracked_selectors(Projects)),
+    Files == [] orelse print("~nCommit these files together:~n~n  ~ts~n", [git_add(Files)]).
 
 %% Behind an air gap, the environment selects the profile, and HUB_PROFILE=off skips the selector.
 active_selectors(Projects) ->
@@ -24,10 +41,11 @@ other_hub_problems(Projects) ->
             [?PUBLIC_URL, describe_removal(Others), ?HUB])
      || Others /= []].
 
-%% They are neither loaded nor edited, because some are public examples.
+%% They are neither loaded nor edited, because some are public examples. A monorepo's root may be no project.
 describe_nested_projects(Projects, Dir) ->
     Nested = [filename:dirname(File)
-              || Projects /= [], not is_machine_wide(Dir), Top <- filelib:wildcard("*"),
+              || Projects /= [] orelse not same_file(".", home()), not is_machine_wide(Dir),
+                 Top <- filelib:wildcard("*"),
                  not lists:member(hd(Top), "._"), not lists:member(Top, ["deps", "node_modules", "priv", "test", "tmp"]),
                  Below <- filelib:wildcard("mix.exs", Top) ++ filelib:wildcard("*/mix.exs", Top), File <- [path(Top, Below)],
                  [Known || #{file := Known} <- Projects, Known == File] == [],

@@ -38,10 +38,14 @@ describe_line(File, Number, Text, Lines) ->
 %% The widest match comes first, so that no empty option remains.
 added_patterns("mix.exs") ->
     Url = "api_url:\\s*\"[^\"]*/api\"",
-    Step = "fn _ ->\\s+Process.get\\(:hub_selected\\)\\s+\\|\\|\\s+Mix.Task.run\\(\"loadconfig\"\\)\\s+end,",
-    Alias = ["\"deps.get\":\\s*\\[\\s*(?:", Step, "|\"loadconfig\",)\\s*\"deps.get\"\\s*\\]"],
-    [["# ", purpose(Section), "\\."] || Section <- [hex, aliases]] ++
-        [["hex:\\s*\\[\\s*", Url, "\\s*\\],?"], ["aliases:\\s*\\[\\s*", Alias, "\\s*\\],?"], [Url, ",?"], [Alias, ",?"], Step];
+    Guard = "hexhub: fn _ ->(?s:.*?)run the setup\\.\"\\s*\\)\\s+end,?",
+    %% Projects may still have the steps and the comment of 0.7.0 to 0.11.0.
+    Step = "(?:\"hexhub\"|fn _ ->\\s+Process.get\\(:hub_selected\\)\\s+\\|\\|\\s+Mix.Task.run\\(\"loadconfig\"\\)\\s+end),",
+    Alias = ["(?:", lists:join("|", [["\"", Task, "\":\\s*\\[\\s*(?:", Step, "|\"loadconfig\",)\\s*\"", Task, "\"\\s*\\]"]
+                                     || Task <- guarded_tasks()]), "),?"],
+    Comment = ["# (?:", purpose(hex), "|", purpose(aliases), "|Makes editors fetch from the hub)\\."],
+    [Comment, ["hex:\\s*\\[\\s*", Url, "\\s*\\],?"],
+     ["aliases:\\s*\\[(?:\\s*", Comment, ")?(?:\\s*", Guard, ")?(?:\\s*", Alias, ")+\\s*\\],?"], [Url, ",?"], Guard, Alias, Step];
 added_patterns(_) ->
     ["(?:# Select the HexHub profile.*\\s+)?hub_profile =(?s:.*?)\"Set up this machine[^\"]*\"\\s*\\)\\s+end"
      "(?:\\s+Process.put\\(:hub_selected, true\\))?",

@@ -7,7 +7,7 @@ install_tools(Dir, #{has_upstream := HasUpstream}) ->
         {false, _} ->
             ok;
         _ ->
-            %% Elixir before 1.18 reads only HEX_MIRROR.
+            %% Elixir before 1.15 reads only HEX_MIRROR.
             Mirror = [{Name, ?HUB} || HasUpstream, Name <- ["HEX_MIRROR", "HEX_BUILDS_URL"]],
             %% mix leaves the project before it loads any of its files.
             with_files(Dir, [{"mix.exs", "File.cd!(__DIR__)\n"}], fun(Work) ->

@@ -21,6 +21,7 @@ from tests.support.packages import mix_project, tarball
 pytestmark = pytest.mark.subject("setup")
 
 PUBLISH = "mix hex.publish package --organization acme --yes"
+MISSING = "config/config.exs lacks the HexHub selector"
 DEPS = '{:ex_core, "~> 1.0", organization: "acme"}, {:ex_open, "~> 1.0"}'
 EDITOR = """elixir -e 'Mix.start(); Mix.Local.append_archives(); {}
 Mix.Project.in_project(:shop, ".", fn _ -> Enum.each(~w(deps.get loadconfig), &Mix.Task.run/1) end)'"""
@@ -54,10 +55,10 @@ def assert_fetches(laptop, script):
     assert not any(each.contains(PERSONAL) for each in laptop.requests)
 
 
-def assert_stops(laptop, script):
+def assert_stops(laptop, script, message=f"https://{HUB}/setup"):
     output = laptop.try_run(script)
     assert (output.code, laptop.requests) == (1, []), output.text
-    assert f"https://{HUB}/setup" in output.text
+    assert message in output.text
 
 
 def test_local_tasks_need_no_profile(bare):
@@ -87,8 +88,39 @@ def test_an_editor_fetch_before_loadconfig_requires_and_uses_the_profile(bare, f
 
 def test_a_dockerfile_without_the_setup_builds_no_release(bare):
     bare.check_out("image", '{:ex_open, "~> 1.0"}')
-    bare.run("mv config ~; mix deps.get; mv ~/config .")
-    assert_stops(bare, "MIX_ENV=prod mix release")
+    assert_stops(bare, "mv config ~; mix deps.get", MISSING)
+    assert_stops(bare, "mv ~/config .; MIX_ENV=prod mix release")
+
+
+@pytest.mark.parametrize("config", [None, "import Config\n"])
+def test_a_clone_without_the_selector_stops(ready, config):
+    ready.run("rm -r config")
+    if config:
+        ready.write("shop/config/config.exs", config)
+    for script in ("mix deps.get", "mix deps.update --all", PUBLISH, "mix hex.user auth"):
+        assert_stops(ready, script, MISSING)
+    for script in (EDITOR.format(""), "HUB_PROFILE=off mix do help + deps.get"):
+        assert_stops(ready, script, MISSING)
+    assert_fetches(ready, f". ~/.hexhub/{HUB}/env.sh; mix deps.get")
+
+
+def test_a_clone_with_only_the_selector_uses_the_hub(ready):
+    ready.check_out(
+        "partial", DEPS, "", ready.world.block("mix, Laptop, Select the hub in a project: Select")
+    )
+    assert_fetches(ready, "mix deps.get")
+    ready.try_run(f"{PUBLISH} <<< n")
+    assert ready.contacted <= {HUB}
+
+
+def test_the_setup_and_the_status_name_a_selector_that_git_does_not_track(bare):
+    bare.enter("work").run("git init -q && git add .")
+    printed = bare.set_up()
+    assert "Created config/config.exs.\nUpdated mix.exs.\n" in printed
+    command = "git add config/config.exs mix.exs rebar.config rebar.config.script"
+    assert printed.split()[-6:] == command.split()
+    assert bare.run(f"{SAVED} status").count("Git does not track") == 2
+    assert "Git" not in bare.run(f"{command} && {SAVED} status")
 
 
 def test_a_new_umbrella_child_stops_until_the_setup_and_then_fetches(bare):

@@ -24,7 +24,8 @@ command(["nested"], Dir, _) -> describe_nested_projects(projects(), Dir);
 command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
 """
 EDIT = "escript ~/script edit acme --yes"
-PIN, ALIAS = f'api_url: "{URL}/api"', f'"deps.get": [{setup_script.LOAD_SELECTOR}, "deps.get"]'
+PIN, ALIAS = f'api_url: "{URL}/api"', '"deps.get": ["hexhub", "deps.get"]'
+RELEASED_STEP = 'fn _ -> Process.get(:hub_selected) || Mix.Task.run("loadconfig") end'
 REPOS = '{repos, [#{name => <<"hexpm:acme">>}]}'
 
 
@@ -66,7 +67,11 @@ def test_the_script_compiles_without_warnings(machine):
 
 
 def test_the_embedded_scripts_are_formatted_and_valid(machine):
-    files = [each for each in SOURCES.glob("*.exs") if each.name != setup_script.MIX_SELECTOR]
+    files = [
+        each
+        for each in SOURCES.glob("*.exs")
+        if each.name not in (setup_script.MIX_SELECTOR, setup_script.MIX_GUARD)
+    ]
     machine.run(f"mix format --check-formatted {' '.join(map(str, files))}")
     for number, file in enumerate(SOURCES.glob("*.script")):
         code = setup_script.render_file(file.name, URL)
@@ -124,35 +129,32 @@ def test_the_script_discovers_the_projects_in_each_layout(machine, case):
 COMMENTED = "# def project, do: [app: :old]\n"
 LATIN_1 = "%% -*- coding: latin-1 -*-\n"
 EDITS = {
-    "plain": ("mix.exs", project(), f"[aliases: [{ALIAS}], hex: [{PIN}], app: :shop]"),
+    "plain": ("mix.exs", project(), f"], hex: [{PIN}], app: :shop]"),
     "hex options": ("mix.exs", project(', hex: [cooldown: "7d"]'), f'[{PIN}, cooldown: "7d"]'),
     "comments": (
         "mix.exs",
         module(f"{COMMENTED}def project do\n[\n# Zoë\napp: :shop]\nend"),
-        f"{COMMENTED}def project do\n[\n# Makes editors fetch from the hub.\naliases: [{ALIAS}],\n"
-        f"# Prevents publishing to hex.pm.\nhex: [{PIN}],\n# Zoë",
+        f"],\n# Prevents publishing to hex.pm.\nhex: [{PIN}],\n# Zoë",
     ),
     "aliases in a function": (
         "mix.exs",
         project(", aliases: aliases()", "defp aliases, do: [a: fn _ -> ~r/a/ end]"),
-        f"do: [{ALIAS}, a:",
+        '"hex.user"], a:',
     ),
     "own alias": (
         "mix.exs",
         project(', aliases: ["deps.get": ["deps.get", "a"]]'),
-        f'[{setup_script.LOAD_SELECTOR}, "deps.get", "a"]',
+        '"deps.get": ["hexhub", "deps.get", "a"]',
     ),
     "alias of 0.7.0": (
         "mix.exs",
         project(', aliases: ["deps.get": ["loadconfig", "deps.get"], a: ["loadconfig"]]'),
-        f'[{ALIAS}, a: ["loadconfig"]]',
+        f'{ALIAS}, a: ["loadconfig"]]',
     ),
     "alias that the script of 0.7.0 has extended again": (
         "mix.exs",
-        project(
-            f', aliases: ["deps.get": ["loadconfig", {setup_script.LOAD_SELECTOR}, "deps.get"]]'
-        ),
-        f"[{ALIAS}]",
+        project(f', aliases: ["deps.get": ["loadconfig", {RELEASED_STEP}, "deps.get"]]'),
+        f"{ALIAS}]",
     ),
     "library": (
         "mix.exs",
@@ -201,6 +203,7 @@ def test_the_script_edits_supported_project_files_automatically(machine, case):
     printed = machine.run(EDIT)
 
     assert expected in read(machine, file), printed
+    assert file != "mix.exs" or read(machine, file).count('["hexhub", ') == 4
     assert not re.search("still needs|was not changed", printed)
 
 
@@ -293,6 +296,20 @@ def test_a_released_selector_is_upgraded_in_place(machine, release, url, width):
     assert read(machine, "mix.exs").count("api_url") == 1
 
 
+def test_the_options_of_0_11_0_are_upgraded_to_the_current_ones(machine):
+    released = (
+        f'# Makes editors fetch from the hub.\naliases: [\n"deps.get": [\n{RELEASED_STEP},\n'
+        '"deps.get"\n]\n],\napp:'
+    )
+    machine.run(f"mix new . && cp -r . ~/new && (cd ~/new && {EDIT})")
+    write(machine, {"mix.exs": read(machine, "mix.exs").replace("app:", released)})
+
+    machine.run(f"mix format && {EDIT} && mix format --check-formatted")
+
+    upgraded, new = (read(machine, f"{each}/mix.exs").splitlines() for each in (".", "../new"))
+    assert sorted(line.rstrip(",") for line in upgraded) == sorted(line.rstrip(",") for line in new)
+
+
 PHOENIX = 'import Config\n\n# Must remain at the bottom.\nimport_config "#{config_env()}.exs"\n'
 
 
@@ -320,6 +337,16 @@ def test_nested_projects_without_a_selector_are_named(machine):
     assert "directories: libs/exla, nx\n" in machine.run("escript ~/script nested")
 
 
+def test_a_monorepos_root_names_its_projects_but_a_home_directory_does_not(machine):
+    write(machine, {"libs/core/mix.exs": project()})
+    assert "directories: libs/core\n" in machine.run("escript ~/script nested")
+    assert machine.run('cp ~/script . && HOME="$PWD" escript script nested') == ""
+
+
 def test_a_line_with_other_code_is_not_listed_as_a_whole(machine):
     write(machine, {"mix.exs": project(", hex: [http_timeout: 60]")})
-    assert f"only this part of line 5: {PIN}" in machine.run(f"{EDIT} && escript ~/script added")
+    printed = machine.run(f"{EDIT} && escript ~/script added")
+    (number,) = [
+        at for at, line in enumerate(read(machine, "mix.exs").split("\n"), 1) if PIN in line
+    ]
+    assert f"only this part of line {number}: {PIN}" in printed

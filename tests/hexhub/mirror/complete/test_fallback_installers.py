@@ -30,3 +30,17 @@ async def test_it_stores_the_recommended_and_the_newest_versions(world):
     await follow(world, node)
     await follow(world, node)
     assert {path for path in filled(node) if path.startswith("installs/1.")} == wanted
+
+
+async def test_a_setup_learns_whether_the_hub_serves_installers(world):
+    async def has_installers(node):
+        return (await node.hub.nobody.get("/setup/profile")).value["has_installers"]
+
+    settings = {"upstream_builds_url": world.upstream.url}
+    assert not await has_installers(await world.start("without", **settings))
+
+    world.upstream.files["/installs/hex.csv"] = f"2.6.0,{'0' * 128},1.18.0,27\n".encode()
+    node = await world.start("with", **settings)
+    assert await has_installers(node)
+    await configure(node, paused=True)
+    assert await has_installers(node)
