@@ -22,9 +22,18 @@ from hexhub.snippets import (
     setups,
 )
 from hexhub.snippets.setup_script import profile_name
-from hexhub.snippets.target import KEY_PLACEHOLDER, Target, Vendor
+from hexhub.snippets.target import KEY_PLACEHOLDER, Secret, Target, Vendor
 
-__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "Vendor", "profile_name", "render"]
+__all__ = [
+    "CATALOG",
+    "KEY_PLACEHOLDER",
+    "Secret",
+    "Snippet",
+    "Target",
+    "Vendor",
+    "profile_name",
+    "render",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +100,7 @@ CATALOG = {
     "gleam-trusted": Snippet(ci_workflows.gleam_trusted),
     "github-fetch": Snippet(ci_workflows.github_fetch, ".github/workflows/ci.yml"),
     "github-publish": Snippet(ci_workflows.github_publish, ".github/workflows/publish.yml"),
+    "github-docs": Snippet(ci_workflows.github_docs, ".github/workflows/docs.yml"),
     "github-trusted": Snippet(ci_workflows.github_trusted, ".github/workflows/publish.yml"),
     "github-workload": Snippet(ci_workflows.github_workload, ".github/workflows/publish.yml"),
     "forgejo-trusted": Snippet(ci_workflows.forgejo_trusted, ".forgejo/workflows/publish.yml"),

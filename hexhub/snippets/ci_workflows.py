@@ -10,7 +10,7 @@ from textwrap import indent
 
 from hexhub.schema import PUBLIC
 from hexhub.snippets import commands, recipes, setups
-from hexhub.snippets.target import Target
+from hexhub.snippets.target import Secret, Target
 
 IMAGE = "elixir:1.18"
 ON_TAG = 'name: Publish\non:\n  push:\n    tags: ["v*"]\n'
@@ -19,13 +19,10 @@ FORGEJO_CHECKOUT = "- uses: actions/checkout@v4\n"
 """Later versions require Node.js 24, and a Forgejo job uses the older one from Debian."""
 SETUP_BEAM = """\
 - uses: erlef/setup-beam@v1
-{env}  with:
+  with:
     otp-version: "27"
     elixir-version: "1.18"
 """
-PROFILE_OFF = '  env:\n    HUB_PROFILE: "off"\n'
-"""The action runs mix in the project before the setup, which the selector of 0.6.0 would stop."""
-SECRET_ENV = "  env:\n    HUB_KEY: ${{ secrets.HUB_KEY }}\n"
 GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TAG\n"
 
 
@@ -40,15 +37,30 @@ def token_exchange(target: Target) -> str:
 
 def github_fetch(target: Target) -> str:
     """A GitHub workflow that fetches dependencies from the hub and runs the tests."""
-    steps = _github_steps(target) + _run([*setups.job_steps("mix", target), "mix test"])
-    steps += SECRET_ENV if target.needs_key else ""
+    steps = _github_steps(target) + _fetch_step(target, "mix test")
     return "name: Test\non: push\n" + _job("test", "runs-on: ubuntu-latest", steps)
 
 
 def github_publish(target: Target) -> str:
     """A GitHub workflow that publishes a tag with a stored API key."""
-    steps = _github_steps(target) + _run(_publish(target)) + SECRET_ENV
+    # The dependencies compile in the step that lacks the publishing key.
+    steps = _github_steps(target) + _fetch_step(_own_organization(target), "mix deps.compile")
+    steps += _run([_publish_with_secret(target)]) + _secret(Secret.PUBLISH)
     return ON_TAG + _job("publish", "runs-on: ubuntu-latest", steps)
+
+
+def github_docs(target: Target) -> str:
+    """A GitHub workflow that uploads an application's documentation on every merge."""
+    build = "mix docs --formatter html", "tar -czf docs.tgz -C doc ."
+    release = f"repos/{target.repository}/packages/{target.repository}_shop/releases/0.1.0"
+    upload = (
+        f'curl -sS --fail-with-body -H "Authorization: ${Secret.DOCS}" \\\n'
+        "  -H 'Content-Type: application/octet-stream' --data-binary @docs.tgz \\\n"
+        f"  {target.url}/api/{release}/docs"
+    )
+    steps = _github_steps(target) + _fetch_step(_own_organization(target), *build)
+    job = _job("docs", "runs-on: ubuntu-latest", steps + _run([upload]) + _secret(Secret.DOCS))
+    return f"name: Docs\non:\n  push:\n    branches: [main]\nconcurrency: docs\n{job}"
 
 
 def github_trusted(target: Target) -> str:
@@ -68,7 +80,16 @@ def github_workload(target: Target) -> str:
 
 def _github_steps(target: Target) -> str:
     mirror = f"    hexpm-mirrors: {target.url}\n" if target.has_upstream else ""
-    return CHECKOUT + SETUP_BEAM.format(env="" if target.prefers_plain else PROFILE_OFF) + mirror
+    return CHECKOUT + SETUP_BEAM + mirror
+
+
+def _fetch_step(target: Target, *build: str) -> str:
+    step = _run([*setups.job_steps("mix", target), *build])
+    return step + _secret(Secret.FETCH) if target.needs_key else step
+
+
+def _secret(name: Secret) -> str:
+    return f"  env:\n    {name}: ${{{{ secrets.{name} }}}}\n"
 
 
 def _github_with_id_token(target: Target, step: str) -> str:
@@ -92,8 +113,9 @@ def gitlab_fetch(target: Target) -> str:
 
 
 def gitlab_publish(target: Target) -> str:
-    """A GitLab job that publishes with a stored API key."""
-    return GITLAB_PUBLISH + _script(_publish(target))
+    """A GitLab job that publishes with a stored API key, which only its environment receives."""
+    script = [*setups.job_steps("mix", _own_organization(target)), _publish_with_secret(target)]
+    return f"{GITLAB_PUBLISH}  environment: release\n{_script(script)}"
 
 
 def gitlab_trusted(target: Target) -> str:
@@ -109,18 +131,24 @@ def gleam_trusted(target: Target) -> str:
     return f"{token_exchange(target)}\n{commands.gleam_publish_curl(target, '$HEX_API_KEY')}"
 
 
-def _publish(target: Target) -> list[str]:
-    """Fetch and publish with HUB_KEY. A publishing job's key reads only its own organization."""
+def _own_organization(target: Target) -> Target:
+    """A package depends only on its own organization, which is all that the job's key reads."""
     vendors = tuple(each for each in target.vendors if each.organization == target.repository)
-    return [
-        f'export HEX_API_KEY="$HUB_KEY" HEX_API_URL={target.url}/api',
-        *setups.job_steps("mix", replace(target, other_organizations=(), vendors=vendors)),
-        commands.mix_task(target, "hex.publish") + " --yes",
-    ]
+    return replace(target, other_organizations=(), vendors=vendors)
+
+
+def _publish_with_secret(target: Target) -> str:
+    return commands.mix_publish(replace(target, publish_key=f'"${Secret.PUBLISH}"'))
 
 
 def _publish_trusted(target: Target) -> list[str]:
-    return [token_exchange(target), 'export HUB_KEY="$HEX_API_KEY"', *_publish(target)]
+    """Fetch and publish with the key that the job's ID token obtains."""
+    return [
+        token_exchange(target),
+        f'export HUB_KEY="$HEX_API_KEY" HEX_API_KEY HEX_API_URL={target.url}/api',
+        *setups.job_steps("mix", _own_organization(target)),
+        commands.mix_task(target, "hex.publish") + " --yes",
+    ]
 
 
 def _trusted_step(target: Target) -> str:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from hexhub.formats.text.shell import quote_argument
 from hexhub.snippets import recipes
-from hexhub.snippets.target import KEY_PLACEHOLDER, Target
+from hexhub.snippets.target import KEY_PLACEHOLDER, Secret, Target
 
 
 def _with_api(target: Target, command: str) -> str:
@@ -176,7 +176,8 @@ def sources_install(target: Target) -> str:
 
 def lock_check(target: Target) -> str:
     """The command that runs the vulnerability gate. An organization's lock file is also stored."""
-    auth = ' -H "Authorization: $HUB_KEY"' if target.needs_key else ""
+    secret = Secret.LOCK if target.private else Secret.FETCH
+    auth = f' -H "Authorization: ${secret}"' if target.needs_key else ""
     if target.private:
         upload, path = "-T mix.lock", f"orgs/{target.repository}/projects/my_app/lock?ref=main&"
     else:

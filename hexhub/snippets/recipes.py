@@ -188,9 +188,9 @@ def replaces_hexpm(target: Target) -> bool:
     return not target.prefers_plain and (target.has_upstream or not target.private)
 
 
-def install_builds(target: Target) -> list[str]:
-    """Return the commands that install Hex and rebar3. Elixir before 1.18 reads only HEX_MIRROR."""
-    mirror = f"HEX_MIRROR={target.url} " if target.has_upstream else ""
+def install_builds(target: Target, *, is_configured: bool = False) -> list[str]:
+    """Return the commands that install Hex and rebar3 through the hub, from Elixir 1.15."""
+    mirror = f"HEX_BUILDS_URL={target.url} " if target.has_upstream and not is_configured else ""
     return [f"{mirror}mix local.{each} --force --if-missing" for each in ("hex", "rebar")]
 
 

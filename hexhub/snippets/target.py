@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from enum import StrEnum
 
 from hexhub.schema import PUBLIC
 
 KEY_PLACEHOLDER = "KEY"
+
+
+class Secret(StrEnum):
+    """The CI secret of each purpose. A repository has one value per name, which every job can use."""
+
+    FETCH = "HUB_KEY"
+    PUBLISH = "HUB_PUBLISH_KEY"
+    LOCK = "HUB_LOCK_KEY"
+    DOCS = "HUB_DOCS_KEY"
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,7 +57,9 @@ def with_options(script, options):
 
 def without_installation(script):
     """The script without the steps that would download Hex, rebar3 or a system package."""
-    script = re.sub(r"(HEX_MIRROR=\S+ )?mix local\.\w+ --force --if-missing", "true", script)
+    script = re.sub(
+        r"(HEX_(MIRROR|BUILDS_URL)=\S+ )?mix local\.\w+ --force --if-missing", "true", script
+    )
     return re.sub(r"(?m)^apt-get .*\n", "", with_options(script, "--no-install"))
 
 

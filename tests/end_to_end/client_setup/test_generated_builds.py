@@ -5,9 +5,9 @@ import re
 import shutil
 
 import pytest
-import yaml
 
 from hexhub.snippets import CATALOG, Target, profile_name, render
+from tests.end_to_end.support import workflows
 from tests.end_to_end.support.ci_claims import JOB
 from tests.end_to_end.support.mix import write_project
 from tests.end_to_end.support.setup_lab import fetched, replace_in, running_lab
@@ -18,6 +18,7 @@ from tests.support.packages import mix_project, tarball
 pytestmark = pytest.mark.subject("setup")
 
 WORKFLOWS = [name for name, each in CATALOG.items() if re.search("workflows|gitlab", each.file)]
+WORKFLOWS.remove("github-docs")  # it needs ExDoc, so the journeys run it
 DEPS = '[{:ex_core, "~> 1.0", organization: "acme"}, {:ex_mirrored, "~> 1.0"}]'
 RUNS = itertools.count()
 
@@ -31,6 +32,7 @@ def lab(tmp_path_factory):
         claim = "repository=acme/core"
         lab.node.command("publisher", "add", "acme/core", "--issuer", "ci", "--claim", claim)
         lab.key = lab.node.create_key("mara", "api", "repositories", name="ci")
+        lab.fetch_key = lab.node.create_key("mara", "repositories", name="fetch")
         yield lab
 
 
@@ -45,40 +47,19 @@ def committed_project(lab, folder, version, deps, selector="current"):
     return project
 
 
-def script_of(step, source):
-    """The commands of a step. Actions have those that affect the workspace."""
-    if "run" in step:
-        return re.sub(r"(?m)^apt-get .*", "", step["run"])
-    if step["uses"].startswith("actions/checkout@"):
-        return f"cp -r {source}/. ."
-    assert step["uses"].startswith("erlef/setup-beam@")
-    mirror = step["with"]["hexpm-mirrors"]
-    return f"export HEX_MIRROR={mirror}; mix local.rebar --force; mix local.hex --force"
-
-
 def run_job(lab, runner, text, source):
-    workflow = yaml.safe_load(text)
-    (job,) = workflow.get("jobs", workflow).values()
-    exported, shared = runner.home / "exported", runner.environment | {"CI": "true"}
-    exported.touch()
-    if steps := job.get("steps"):
-        shared["GITHUB_ENV"] = str(exported)
-        if re.search("id-token: write|enable-openid-connect", text):
-            shared["ACTIONS_ID_TOKEN_REQUEST_URL"] = f"{lab.issuer.url}/job-token?v=1"
-            shared["ACTIONS_ID_TOKEN_REQUEST_TOKEN"] = "of this job"
-    else:
-        steps = [{"uses": "actions/checkout@"}, {"run": "\n".join(job["script"])}]
-        shared |= {
+    job, variables = workflows.only_job(text), {}
+    secrets = {"HUB_KEY": lab.fetch_key, "HUB_PUBLISH_KEY": lab.key}
+    if "steps" not in job:
+        scoped = secrets if "environment" in job else {"HUB_KEY": lab.fetch_key}
+        variables = {
             name: lab.issuer.sign(token["aud"], jti=str(source), **JOB)
             for name, token in job.get("id_tokens", {}).items()
-        } or {"HUB_KEY": lab.key}
-    for step in steps:
-        shared |= dict(line.split("=", 1) for line in exported.read_text().splitlines())
-        own = step.get("env", {}).items()
-        runner.environment = shared | {
-            name: value.replace("${{ secrets.HUB_KEY }}", lab.key) for name, value in own
-        }
-        runner.run(script_of(step, source))
+        } or scoped
+    elif re.search("id-token: write|enable-openid-connect", text):
+        variables["ACTIONS_ID_TOKEN_REQUEST_URL"] = f"{lab.issuer.url}/job-token?v=1"
+        variables["ACTIONS_ID_TOKEN_REQUEST_TOKEN"] = "of this job"
+    workflows.run_job(runner, job, source, secrets, variables)
 
 
 def empty_machine(lab, name):
@@ -92,6 +73,8 @@ def empty_machine(lab, name):
 def test_a_workflow_passes_twice_with_its_cache(lab, tmp_path, workflow, selector):
     text = render(workflow, Target(lab.node.url, "acme"))
     profile = f"~/.hexhub/{profile_name(lab.node.url)}"
+    if selector == "0.6.0":  # the reference's step for that selector
+        text = text.replace("setup-beam@v1\n", 'setup-beam@v1\n        env: {HUB_PROFILE: "off"}\n')
     if workflow.startswith("gitlab"):  # it caches only paths in the project
         text = setup_page.with_options(text, "--dir .hub").replace(profile, "./.hub")
         profile = ".hub"

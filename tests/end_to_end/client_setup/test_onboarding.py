@@ -162,10 +162,14 @@ def test_a_ci_job_publishes_with_a_stored_key(admin, machine, private_release, t
     page, label = admin.get("/setup"), "mix, CI, {}: Publish to acme with an API key"
     (script,) = yaml.safe_load(copy(page, label.format("GitLab CI")))["publish"]["script"]
     steps = yaml.safe_load(copy(page, label.format("GitHub Actions")))["jobs"]["publish"]["steps"]
-    assert steps[-1]["run"].strip() == script
+    fetch, publish = (step["run"] for step in steps[-2:])
+    assert (fetch.replace("mix deps.compile\n", "") + publish).strip() == script
+    assert [list(step["env"]) for step in steps[-2:]] == [["HUB_KEY"], ["HUB_PUBLISH_KEY"]]
+    reader = copy(admin.submit(page, "/setup/key", preset="fetch", place="ci"), "New API key")
     project = write_project(tmp_path, "stored", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
 
-    machine(project, HUB_KEY=create_key(admin, "ci")).run(without_installation(script))
+    runner = machine(project, HUB_KEY=reader, HUB_PUBLISH_KEY=create_key(admin, "ci"))
+    runner.run(without_installation(script))
 
     assert private_release("stored")["has_docs"]
 

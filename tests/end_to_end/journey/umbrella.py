@@ -81,11 +81,12 @@ def upload_docs_twice(hub, page, laptop, key):
     (create_key,) = recipe(hub, GUIDE, "Upload on every merge")
     secret = hub.node.command(*shlex.split(create_key)[1:])
     (workflow,) = recipe(hub, GUIDE, "Upload on every merge", "yaml")
-    runner = hub.machine("runner", HUB_KEY=secret, **projects.require_ex_doc())
+    runner = hub.machine("runner", HUB_KEY=key, HUB_DOCS_KEY=secret, **projects.require_ex_doc())
     runner.run(f"cp -r {laptop.directory}/{{mix.*,config,apps}} .")
     for word in ("walnuts", "tangerines"):
         projects.write(runner.directory, {"apps/core/lib/core.ex": CORE.replace("WORD", word)})
-        runner.run(yaml.safe_load(workflow)["jobs"]["docs"]["steps"][-1]["run"])
+        for step in yaml.safe_load(workflow)["jobs"]["docs"]["steps"][-2:]:
+            runner.run(step["run"])
         search = f"/search?q={word}"
         until(lambda search=search: "Core.html#answer/0" in page.goto(search).text(), word)
     assert "Core.html" not in page.goto("/search?q=walnuts").text()

@@ -9,7 +9,7 @@ from hexhub import snippets
 from hexhub.domain.operations import upstreams
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, AllowedSource
-from hexhub.snippets import Target, Vendor
+from hexhub.snippets import Secret, Target, Vendor
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +52,12 @@ def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY
 def gate(url: str, repository: str, *, closed: bool = False) -> Step:
     """Build the setup instruction for failing a CI build on a vulnerable lock file."""
     target = Target(url, repository, anonymous_read=not closed)
+    note = (
+        f"Store a key with only the permission project:{repository}/my_app as the secret "
+        f"{Secret.LOCK}, and give it only to this step."
+    )
     return Step(
         "Fail the build on a critical advisory",
         snippets.render("lock-check", target),
-        f"HUB_KEY needs only the permission project:{repository}/my_app." if target.private else "",
+        note if target.private else "",
     )

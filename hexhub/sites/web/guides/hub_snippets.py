@@ -19,12 +19,14 @@ TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
 """Snippets that fetch from the root URL, to which clients send no key."""
 MIRROR = TRANSPARENT_MIRROR | {"mirror-builds"}
 PRIVATE_ONLY = frozenset(
-    {"mix-repository", "organization-dependency", "organization-key"}
+    {"mix-repository", "organization-dependency", "organization-key", "github-docs"}
     | {name for name in snippets.CATALOG if name.startswith("plain-")}
 )
 """Snippets that have no variant for the public repository."""
 EXAMPLE_URL = "https://hub.example.com"
-PAGES_WITH_RECIPES = frozenset({"application-docs", "vulnerability-gate", "reference/clients"})
+PAGES_WITH_RECIPES = frozenset(
+    {"application-docs", "release-jobs", "vulnerability-gate", "reference/clients"}
+)
 """On these pages, every example URL means the reader's hub, also outside a snippet."""
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
 NOT_NEEDED = "Public packages on this hub need no API key, so you can skip this step."

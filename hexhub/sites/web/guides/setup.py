@@ -27,7 +27,7 @@ from hexhub.sites.web.common.form_pipelines import (
     require_session,
 )
 from hexhub.sites.web.guides import setup_panels
-from hexhub.snippets import Target
+from hexhub.snippets import Secret, Target
 
 routes = Routes(form_pipeline)
 
@@ -49,6 +49,13 @@ class GeneratedKey:
     preset: str
     expires_at: datetime | None
     is_personal: bool
+
+    @property
+    def ci_secret(self) -> Secret:
+        """The name under which the workflows expect this key."""
+        if self.preset in key_presets.PUBLISHING:
+            return Secret.PUBLISH
+        return Secret.LOCK if self.preset == key_presets.PROJECT else Secret.FETCH
 
 
 @routes.get("/setup", allow=pages.READER)

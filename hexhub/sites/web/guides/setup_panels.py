@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from hexhub import snippets
 from hexhub.sites.web.common.setup_snippets import Step, gate
-from hexhub.snippets import Target, dependency_bots, recipes
+from hexhub.snippets import Secret, Target, dependency_bots, recipes
 
 TOOLS = {"mix": "mix", "rebar3": "rebar3", "gleam": "Gleam"}
 PLACES = {"laptop": "Laptop", "docker": "Docker", "ci": "CI"}
@@ -17,10 +17,13 @@ PROFILE_NOTE = (
     "Your other projects and your hex.pm sign-in are not affected."
 )
 UNDO_NOTE = "Run this in each project to also list the lines that the setup added to it."
-SELECTOR_NOTE = "The setup command offers to add these lines. Commit them."
+SELECTOR_NOTE = (
+    "The setup command offers to add these lines. Commit them, with git add for a new file."
+)
 OPTIONS_NOTE = (
     "Add these to the project function, only together with the selector. "
-    "They prevent publishing to hex.pm, and make editors fetch from the hub."
+    "They prevent publishing to hex.pm, make editors fetch from the hub, and stop mix if the "
+    "selector is missing."
 )
 GUARD_NOTE = "Merge this with any aliases of the project function. Remove any api_url option."
 PACKAGE_NOTE = "With organization:, a forgotten option cannot make the source public."
@@ -35,7 +38,15 @@ REBAR3_ORGANIZATIONS_NOTE = (
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
-PUBLISH_KEY_NOTE = "Store an API key of the publish-only preset as the secret HUB_KEY."
+PUBLISH_KEY_NOTE = f"Store an API key of the publish-only preset as the secret {Secret.PUBLISH}."
+GITLAB_SCOPE_NOTE = (
+    "Make that variable protected and masked, with the environment scope release, "
+    "or every job receives it. Protect the tags too."
+)
+DOCS_NOTE = (
+    "First publish a placeholder release, as the manual's Application documentation describes, and "
+    f"replace its name here. Store a publish key for only that package as the secret {Secret.DOCS}."
+)
 NIX_NOTE = (
     "Add these attributes to mixRelease, and replace lib.fakeHash with the hash that Nix reports."
 )
@@ -301,7 +312,11 @@ def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
     if tool == "rebar3":
         return {}
     check = gate(target.url, target.repository, closed=not target.anonymous_read)
-    return {**_mix_workflows(target), "Vulnerability gate": [check]}
+    groups = {**_mix_workflows(target), "Vulnerability gate": [check]}
+    if target.private:
+        upload = _step(target, "github-docs", "Upload on every merge", DOCS_NOTE)
+        groups["Application documentation"] = [upload]
+    return groups
 
 
 def _mix_workflows(target: Target) -> dict[str, list[Step]]:
@@ -324,7 +339,7 @@ def _mix_workflows(target: Target) -> dict[str, list[Step]]:
         "GitLab CI": [
             _step(target, "gitlab-fetch", "Run the tests"),
             _step(target, "gitlab-trusted", trusted, TRUSTED_NOTE, "The tag must be protected."),
-            _step(target, "gitlab-publish", with_key, PUBLISH_KEY_NOTE),
+            _step(target, "gitlab-publish", with_key, PUBLISH_KEY_NOTE, GITLAB_SCOPE_NOTE),
         ],
         "Forgejo Actions": [_step(target, "forgejo-trusted", trusted, TRUSTED_NOTE)],
         "Nix": [_step(target, "mix-nix", "Fetch dependencies", NIX_NOTE, nix_key)],

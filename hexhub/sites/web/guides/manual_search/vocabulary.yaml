@@ -452,6 +452,7 @@ topics:
     disaster recovery, scheduled backups, verify backup, test restore, passphrase, encrypted backup,
     data loss, lost server, new machine, export all data, restore failed, move to a new server,
     snapshot, backup retention, backup contents, online backup, hot backup, export all packages
+  release-jobs: monorepo, path dependency, sibling, release train, retry release job
   operations/cluster: >-
     cluster, three nodes, add node, join, remove node, Raft, leader, replication, rolling restart,
     drain, maintenance, scale, how many nodes, single node to cluster, cannot join, leader election,
