@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import heapq
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import date, datetime
 from operator import attrgetter
 from pathlib import Path
@@ -23,8 +23,8 @@ from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.release_lists import ReleaseList, ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.accounts import users
-from hexhub.domain.catalog import packages
-from hexhub.schema import PUBLIC, Downloads, Package, Release
+from hexhub.domain.catalog import packages, release_meta
+from hexhub.schema import Downloads, Package, Release
 from hexhub.services.search import query as query_syntax
 from hexhub.services.search.names import NameQuery
 from hexhub.services.search.orders import Order, Recent, sort_key
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 SORTS = ("name", "recent_downloads", "total_downloads", "inserted_at", "updated_at")
 PUBLISHED_MAX = 5
 
-LISTED = 4
+LISTED = 5
 """Increment when the computation of catalog entries changes, to invalidate saved ones."""
 
 EVERYTHING = Query()
@@ -49,17 +49,23 @@ SearchKey = tuple[frozenset[str], Query, str]
 
 
 class PublishedRelease(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A release with its publisher and publication time."""
+    """A release with its publisher and publication time, and the facts that lists show."""
 
     repository: str
     package: str
     version: str
     publisher: str | None
     at: datetime
+    description: str = ""
+    retired: bool = False
+    has_docs: bool = False
 
 
 class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A package summary. `requires` has the dependencies of all releases as `repository/package`."""
+    """A package summary. `requires` has the dependencies of all releases as `repository/package`.
+
+    The metadata and `retired` are those of `latest`. `docs` is the latest release with documentation.
+    """
 
     repository: str
     name: str
@@ -73,7 +79,7 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     stable: str | None
     retired: bool
     releases: int
-    docs: bool
+    docs: PublishedRelease | None
     build_tools: tuple[str, ...]
     requires: tuple[str, ...]
     recent_downloads: int
@@ -158,7 +164,7 @@ class PackageCatalog:
         assert self._day is not None
         key = package.repository, package.name
         counted = self.downloads.get(view, *key, self._day).by_period()
-        return _summarize(package, self._releases.get_in_slice(view, *key), counted)
+        return _summarize(view, package, self._releases.get_in_slice(view, *key), counted)
 
     def _update_indexes(
         self, key: Name, before: PackageSummary | None, after: PackageSummary | None
@@ -166,9 +172,7 @@ class PackageCatalog:
         self._found.clear()
         self.derived_values.clear()
         self._words.update(key, before.words if before else None, after.words if after else None)
-        self._requiring.update(
-            key, before.requires if before else (), after.requires if after else ()
-        )
+        self._requiring.update(key, _dependency_terms(before), _dependency_terms(after))
         for order in self._orders.values():
             order.update(before, after)
         if self._recent is not None:
@@ -210,24 +214,29 @@ class PackageCatalog:
             keys = (key for key in self._words.matching(query.text) if key[0] in wanted)
             listed = sorted((self.listed[key] for key in keys), key=sort_key(by))
         elif query.depends is not None:
-            keys = (
-                key for key in self._requiring.lookup(_required(query.depends)) if key[0] in wanted
-            )
+            keys = (key for key in self._dependents(query.depends) if key[0] in wanted)
             listed = sorted((self.listed[key] for key in keys), key=sort_key(by))
         else:
             listed = [each for each in self._in_order(by) if each.repository in wanted]
         found = _matching(listed, query)
+        if query.depends is not None:
+            dependents = self._dependents(query.depends)
+            found = [each for each in found if each.key in dependents]
         if query.owner is not None:
             with self._store.view() as view:
                 owned = {
                     (each.repository, each.package)
                     for each in users.list_ownerships(view, query.owner)
                 }
-            found = [each for each in found if each.key in owned]
+            found = [each for each in found if each.key in owned or each.repository == query.owner]
         if order == "relevance":
             rank = NameQuery(query.text).rank
             found.sort(key=lambda each: (rank(each.name), -each.recent_downloads, len(each.name)))
         return found
+
+    def _dependents(self, typed: str) -> Collection[Name]:
+        """Hex's API spells `repository/package` with a colon."""
+        return self._requiring.lookup(typed.replace(":", "/"))
 
     def _in_order(self, sort: str) -> list[PackageSummary]:
         if sort not in self._orders:
@@ -289,34 +298,47 @@ class PackageCatalog:
         return {key: sum(versions.values()) for key, versions in counts.items()}
 
 
-def _summarize(package: Package, found: ReleaseList, counted: dict[str, int]) -> PackageSummary:
-    releases, latest = found.all, found.latest
+def _summarize(
+    view: View, package: Package, found: ReleaseList, counted: dict[str, int]
+) -> PackageSummary:
+    releases, latest, documented = found.all, found.latest, found.with_docs.latest
+    meta = package.meta
+    if latest and (latest.meta or latest is not releases[0]):  # else it needs no audit log search
+        meta = release_meta.of_release(view, package, latest)
+
+    def brief(each: Release) -> PublishedRelease:
+        return PublishedRelease(
+            each.repository,
+            each.package,
+            each.version,
+            each.known_publisher,
+            each.created_at,
+            (each.meta or meta).description or "",
+            each.retirement is not None,
+            each.has_docs,
+        )
+
     stable = packages.latest_stable([latest] if latest else [])
     newest = heapq.nlargest(PUBLISHED_MAX, releases, key=attrgetter("created_at"))
     listed = PackageSummary(
         repository=package.repository,
         name=package.name,
-        description=package.meta.description or "",
-        words=tuple(sorted(query_syntax.stems(package.meta.description or ""))),
-        licenses=tuple(package.meta.licenses),
-        extra=package.meta.extra,
+        description=meta.description or "",
+        words=tuple(sorted(query_syntax.stems(meta.description or ""))),
+        licenses=tuple(meta.licenses),
+        extra=meta.extra,
         created_at=package.created_at,
         updated_at=package.updated_at,
         latest=latest.version if latest else None,
         stable=stable.version if stable else None,
         retired=latest is not None and latest.retirement is not None,
         releases=len(releases),
-        docs=any(release.has_docs for release in releases),
+        docs=brief(documented) if documented else None,
         build_tools=tuple(sorted(found.build_tools)),
         requires=tuple(sorted(found.required)),
         recent_downloads=counted.get("recent", 0),
         total_downloads=counted.get("all", 0),
-        published=tuple(
-            PublishedRelease(
-                each.repository, each.package, each.version, each.known_publisher, each.created_at
-            )
-            for each in newest
-        ),
+        published=tuple(map(brief, newest)),
     )
     return _intern_strings(listed)
 
@@ -324,6 +346,17 @@ def _summarize(package: Package, found: ReleaseList, counted: dict[str, int]) ->
 def _intern_strings(listed: PackageSummary) -> PackageSummary:
     """Intern the strings that many packages share, to save memory."""
     intern = sys.intern
+
+    def of_release(each: PublishedRelease) -> PublishedRelease:
+        return replace(
+            each,
+            repository=intern(each.repository),
+            package=intern(each.package),
+            version=intern(each.version),
+            publisher=each.publisher and intern(each.publisher),
+            description=intern(each.description),
+        )
+
     return replace(
         listed,
         repository=intern(listed.repository),
@@ -334,21 +367,14 @@ def _intern_strings(listed: PackageSummary) -> PackageSummary:
         stable=intern(listed.stable) if listed.stable else None,
         build_tools=tuple(map(intern, listed.build_tools)),
         requires=tuple(map(intern, listed.requires)),
-        published=tuple(
-            PublishedRelease(
-                intern(each.repository),
-                intern(each.package),
-                intern(each.version),
-                intern(each.publisher) if each.publisher else None,
-                each.at,
-            )
-            for each in listed.published
-        ),
+        description=intern(listed.description),
+        docs=listed.docs and of_release(listed.docs),
+        published=tuple(map(of_release, listed.published)),
     )
 
 
 def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary]:
-    """The packages that match every filter but the text, in the same order."""
+    """The packages that match every filter but the text, dependency and owner, in the same order."""
     if query.name is not None:
         matches, name = query_syntax.pattern_matches, query.name
         listed = [each for each in listed if matches(each.repository, each.name, name)]
@@ -356,12 +382,9 @@ def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary
         words = query_syntax.stems(query.description)
         listed = [each for each in listed if not words.isdisjoint(each.words)]
     if query.build_tool is not None:
-        listed = [each for each in listed if query.build_tool in each.build_tools]
+        listed = [each for each in listed if query.build_tool in map(str.lower, each.build_tools)]
     if query.updated_after is not None:
         listed = [each for each in listed if each.updated_at >= query.updated_after]
-    if query.depends is not None:
-        required = _required(query.depends)
-        listed = [each for each in listed if required in each.requires]
     if query.license is not None:
         listed = [each for each in listed if query_syntax.has_license(each.licenses, query.license)]
     if query.repository is not None:
@@ -371,7 +394,7 @@ def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary
     return listed
 
 
-def _required(depends: str) -> str:
-    """Normalize `package` or `repository:package` to `repository/package`."""
-    repository, _, name = depends.rpartition(":")
-    return f"{repository or PUBLIC}/{name}"
+def _dependency_terms(listed: PackageSummary | None) -> set[str]:
+    """Return each dependency as `repository/package` and as a bare name."""
+    names = [each.lower() for each in listed.requires] if listed else []
+    return {*names, *(each.partition("/")[2] for each in names)}

@@ -64,28 +64,27 @@ class Query:
     owner: str | None = None
     repository: str | None = None
     ignored: tuple[str, ...] = field(default=(), compare=False)
-    """Unknown or invalid filters, which are not applied."""
+    """Filters with an invalid value, which are not applied."""
 
     @classmethod
     def parse(cls, text: str) -> Query:
-        """Parse a search string. Never raises."""
+        """Parse a search string. An unknown key is text, as in `JSON:API`. Never raises."""
         whole, free = text[:LENGTH_MAX].strip(), []
         filters: dict[str, str] = {}
         extra: list[tuple[str, ...]] = []
         ignored: list[str] = []
-        for key, quoted, plain, word in TOKEN.findall(whole):
-            if word:
-                free.append(word)
-            elif key == "extra":
-                parts = tuple((quoted or plain).split(","))
+        for token in TOKEN.finditer(whole):
+            key, value = _split_token(token)
+            if key == "extra":
+                parts = tuple(value.split(","))
                 if len(parts) < 2:
                     return cls(text=" ".join(whole.split()).lower())
                 extra.append(parts)
             elif key in FILTERS:
-                filters[key] = quoted or plain
+                filters[key] = value.lower()
             else:
-                ignored.append(f"{key}:{quoted or plain}")
-        updated_after = _time(filters.get("updated_after", ""))
+                free.append(token[0])
+        updated_after = _time(filters.get("updated_after", "").upper())
         if "updated_after" in filters and updated_after is None:
             ignored.append(f"updated_after:{filters['updated_after']}")
         return cls(
@@ -103,12 +102,17 @@ class Query:
         )
 
 
+def _split_token(token: re.Match[str]) -> tuple[str, str]:
+    return (token[1] or "").lower(), token[2] or token[3] or ""
+
+
 def split_filters(text: str) -> tuple[str, dict[str, str]]:
     """Separate a search string's `FILTERS` from the rest, which is returned as it was typed."""
     rest, filters = [], {}
     for token in TOKEN.finditer(text[:LENGTH_MAX]):
-        if token[1] in FILTERS:
-            filters[token[1]] = token[2] or token[3] or ""
+        key, value = _split_token(token)
+        if key in FILTERS:
+            filters[key] = value
         else:
             rest.append(token[0])
     return " ".join(rest), filters
@@ -140,7 +144,7 @@ def _time(text: str) -> datetime | None:
 
 def pattern_matches(repository: str, name: str, pattern: str) -> bool:
     """Whether a name matches a pattern, with `*` at its start or end; `repository/name` works too."""
-    before, slash, after = pattern.rpartition("/")
+    (before, slash, after), name = pattern.rpartition("/"), name.lower()
     if slash and before != repository:
         return False
     core = after.strip("*")

@@ -200,6 +200,7 @@ def _package(
     repository, name = package.repository, package.name
     latest, stable = packages.latest(releases), packages.latest_stable(releases)
     has_docs = any(release.has_docs for release in releases)
+    meta = (latest and latest.meta) or package.meta
     return {
         "name": name,
         "repository": repository,
@@ -214,10 +215,10 @@ def _package(
         if latest
         else {},
         "meta": {
-            "description": package.meta.description,
-            "licenses": list(package.meta.licenses),
-            "links": package.meta.links,
-            "maintainers": list(package.meta.maintainers),
+            "description": meta.description,
+            "licenses": list(meta.licenses),
+            "links": meta.links,
+            "maintainers": list(meta.maintainers),
         },
         "releases": [
             {

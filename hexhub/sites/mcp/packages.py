@@ -136,7 +136,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         known = package_advisories.of_package(view, repository, name, shown.releases, shown.signed)
         people = [each.username for each in owners.all_of(view, shown.package)]
     lines = [f"# {_name(repository, name)}", ""]
-    lines += [" ".join((shown.package.meta.description or "").split())]
+    lines += [" ".join((((best and best.meta) or shown.package.meta).description or "").split())]
     if best is not None and shown.ours and best.is_placeholder:
         updated = f"Updated {best.updated_at:%Y-%m-%d %H:%M} UTC. Use search_docs and read_docs."
         lines += ["", f"{DOCS_ONLY}. {updated if best.has_docs else 'None is uploaded yet.'}"]

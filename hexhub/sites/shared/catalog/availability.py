@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import takewhile
 
+from msgspec.structs import replace
+
 from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.package_sources import PackageSource
@@ -103,7 +105,20 @@ class BlockedEntry:
 
     version: str
     verdict: Verdict
-    installable: str | None
+    release: Release | None
+
+    @property
+    def installable(self) -> str | None:
+        """The version of `release`."""
+        return self.release.version if self.release else None
+
+    def as_installable(self, listed: PackageSummary) -> PackageSummary:
+        """Return a summary that describes the installable release, as the package's page does."""
+        if (release := self.release) is None:
+            return listed
+        description = (release.meta.description or "") if release.meta else listed.description
+        retired = release.retirement is not None
+        return replace(listed, latest=release.version, description=description, retired=retired)
 
 
 async def blocked_latest(
@@ -132,8 +147,7 @@ async def blocked_in_list(
         listed = await hub.releases.get(repository, name)
         available = await _of_hosted(hub, repository, name, listed)
         if (verdict := available.blocked.get(version)) is not None:
-            installable = available.latest.version if available.latest else None
-            found[repository, name] = BlockedEntry(version, verdict, installable)
+            found[repository, name] = BlockedEntry(version, verdict, available.latest)
     return found
 
 

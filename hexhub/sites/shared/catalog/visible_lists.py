@@ -60,11 +60,6 @@ class VisibleLists:
         await self._hub.search.packages.refresh(self._today)
         return self._hub.search.packages.totals(self.repositories)
 
-    def summary(self, repository: str, name: str) -> PackageSummary | None:
-        """Return a package as the last search loaded it."""
-        is_visible = self.includes(repository, name)
-        return self._hub.search.packages.get(repository, name) if is_visible else None
-
     def includes(self, repository: str, name: str) -> bool:
         """Whether the caller may see a package."""
         with self._hub.store.view() as view:

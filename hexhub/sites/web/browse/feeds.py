@@ -13,8 +13,8 @@ from hexhub.errors import NotFound
 from hexhub.formats.text.control_characters import for_markup
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, PackageMeta, Release
-from hexhub.services.search import PackageSummary, PublishedRelease
+from hexhub.schema import PUBLIC
+from hexhub.services.search import PublishedRelease
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.shared.urls import package_paths
@@ -97,12 +97,7 @@ async def releases(call: Call) -> StreamResponse:
     """Serve the feed of the latest releases visible to the caller."""
     lists = VisibleLists(call)
     recent = await lists.recent(ENTRIES)
-    with call.hub.store.view() as view:
-        stored = [view.get(Release, each.repository, each.package, each.version) for each in recent]
-    entries = [
-        (each, _description(release, lists.summary(each.repository, each.package)))
-        for each, release in zip(recent, stored, strict=True)
-    ]
+    entries = [(each, each.description) for each in recent]
     feed = _feed(
         call, f"Releases on {call.hub.branding.title}", "/feeds/releases.xml", "/", entries
     )
@@ -135,7 +130,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     entries = [
         (
             PublishedRelease(repository, name, each.version, each.known_publisher, each.created_at),
-            _description(each, found.meta),
+            (each.meta or found.meta).description or "",
         )
         for each in rows[:ENTRIES]
     ]
@@ -145,12 +140,6 @@ async def _package(call: Call, repository: str, file: str) -> Response:
         call, f"Releases of {name}", path, package_paths.package_path(repository, name), entries
     )
     return _xml(feed, "application/atom+xml", subscription_urls.cache_control(call, repository))
-
-
-def _description(release: Release | None, package: PackageSummary | PackageMeta | None) -> str:
-    """Return a release's own description. One from before 0.11.0 has only its package's."""
-    source = (release and release.meta) or package
-    return (source and source.description) or ""
 
 
 @routes.get("/hexsearch.xml", allow=pages.ANYONE)

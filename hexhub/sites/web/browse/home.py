@@ -52,10 +52,7 @@ async def show(call: Call) -> StreamResponse:
         url=hub.url,
         fingerprint=hub.keys.fingerprint,
         publish_repository=organization or setup.ORGANIZATION_PLACEHOLDER,
-        recent=[
-            (first, others, lists.summary(first.repository, first.package))
-            for first, *others in recent[:RECENT]
-        ],
+        recent=[(first, others) for first, *others in recent[:RECENT]],
         popular=[each for each in popular[:SIDEBAR_SIZE] if each.recent_downloads],
         newest=newest[:SIDEBAR_SIZE],
         totals=(packages, releases, downloads),

@@ -40,7 +40,7 @@ SORTS = (
 )
 OPERATORS = (
     ("name:phoenix*", "by name, with * at either end"),
-    ("depends:ecto", "by dependency"),
+    ("depends:ecto", "by dependency: a name, or acme/NAME"),
     ("owner:mara", "by owner (user or organization)"),
     ("license:Apache", "by license"),
     ("repository:acme", "by organization"),
@@ -102,7 +102,6 @@ async def index(call: Call) -> StreamResponse:
         chosen_sort=chosen if chosen in known else "",
         described=await cached_descriptions.load(hub, shown),
         ignored=query.ignored,
-        filters=FILTERS,
         meant=meant,
         exact=exact if page == 1 else None,
         exact_version=exact_version,
@@ -198,8 +197,10 @@ async def _package_hits(hub: Hub, found: Sequence[PackageSummary]) -> list[dict[
 
 def _package_hit(each: PackageSummary, blocked: availability.BlockedEntry | None) -> dict[str, str]:
     name = each.name if each.repository == PUBLIC else f"{each.repository}/{each.name}"
+    each = blocked.as_installable(each) if blocked else each
+    version = f"{each.latest} (retired)" if each.retired else each.latest or ""
     return {
-        "kind": (blocked.installable or "blocked") if blocked else each.stable or each.latest or "",
+        "kind": "blocked" if blocked and not blocked.installable else version,
         "title": name,
         "text": each.description,
         "url": package_paths.package_path(each.repository, each.name),

@@ -66,4 +66,5 @@ def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str] | None:
     except NotFound:
         return None
     newest = visibility.releases_of(call.hub, view, package).latest
-    return package.meta.description or "", newest.version if newest else ""
+    meta = (newest and newest.meta) or package.meta
+    return meta.description or "", newest.version if newest else ""

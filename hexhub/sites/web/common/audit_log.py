@@ -64,7 +64,8 @@ class Filter:
         """Apply every condition except the dates, which bound the scan."""
         if not self._has_actor_and_action(record):
             return False
-        identity = record.credential or "", record.key_name or ""
+        # The target omits the public repository, which `hexpm/NAME` needs.
+        identity = record.credential or "", record.key_name or "", audit_values.package(record)
         return not self.q or any(
             self.q in each.lower() for each in (*_cells(record)[1:], *identity)
         )

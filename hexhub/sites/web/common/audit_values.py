@@ -42,12 +42,19 @@ def target(record: AuditRecord) -> str:
     """The subject of the change, such as `acme/core 2.1.0`."""
     names = events.template_values(record.params)
     field = _target_field(names)
-    name = names.get(field, "")
-    if field == "package":
-        if "/" not in name and names.get("repository", PUBLIC) != PUBLIC:
-            name = f"{names['repository']}/{name}"
-        name = f"{name} {names.get('version', '')}".strip()
-    return _shorten(name)
+    is_package = field == "package"
+    return _shorten(
+        package(record).removeprefix(f"{PUBLIC}/") if is_package else names.get(field, "")
+    )
+
+
+def package(record: AuditRecord) -> str:
+    """The package of the change as `repository/name`, with its version. May be empty."""
+    names = events.template_values(record.params)
+    if not (name := names.get("package")):
+        return ""
+    name = name if "/" in name else f"{names.get('repository', PUBLIC)}/{name}"
+    return f"{name} {names.get('version', '')}".strip()
 
 
 def details(record: AuditRecord) -> str:

@@ -22,9 +22,9 @@ def release_address(each: object) -> str:
     return release_path(_repository(each), _name(each), str(getattr(each, "version", "")))
 
 
-def docs_address(each: object) -> str:
-    """Return the latest documentation's URL path for a list entry or recent release."""
-    return docs_path(_repository(each), _name(each))
+def docs_address(each: object, version: str | None = None) -> str:
+    """Return the documentation's URL path for a list entry, by default that of the latest."""
+    return docs_path(_repository(each), _name(each), version)
 
 
 def _repository(each: object) -> str:

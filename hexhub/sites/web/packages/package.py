@@ -10,7 +10,7 @@ from aiohttp.web import StreamResponse
 from hexhub.actions.catalog import package_advisories
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import release_meta, snippets
+from hexhub.domain.catalog import packages, release_meta, snippets
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -125,7 +125,7 @@ async def render_page(
     if values["install"] and repository != PUBLIC and not available.mirrored:
         line = snippets.mix_with_organization(release, values["upper_bound"])
         values["install"].append(("mix.exs (organization:)", line))
-    values["docs"] = _docs_link(call, found, release)
+    values["docs"], values["docs_version"] = _docs_link(call, found, release)
     values["blocked_dependencies"] = await blocked_dependencies.find(call, release)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
@@ -146,15 +146,18 @@ async def _release_meta(
     )
 
 
-def _docs_link(call: Call, found: visibility.VisiblePackage, release: Release) -> str | None:
-    """Return the path of the release's documentation, or else of the package's latest."""
+def _docs_link(
+    call: Call, found: visibility.VisiblePackage, release: Release
+) -> tuple[str | None, str | None]:
+    """Return the path and version of the release's documentation, or else of the package's latest."""
     versions = {each.version for each in found.listed.with_docs.all}
     if not found.ours:
         versions = upstream_targets.servable_versions(call, release.package, versions)
-    if not versions:
-        return None
-    version = release.version if release.version in versions else None
-    return package_paths.docs_path(release.repository, release.package, version)
+    key = release.repository, release.package
+    if release.version in versions:
+        return package_paths.docs_path(*key, release.version), release.version
+    other = packages.latest(each for each in found.listed.with_docs.all if each.version in versions)
+    return (package_paths.docs_path(*key), other.version) if other else (None, None)
 
 
 def _shared_context(

@@ -21,11 +21,11 @@ def test_any_text_parses_as_a_query(text: str) -> None:
 
 def test_filters_are_separated_from_free_text() -> None:
     query = Query.parse('json name:jason* description:"fast parser" build_tool:mix x:y')
-    assert query.text == "json"
+    assert query.text == "json x:y"
     assert query.name == "jason*"
     assert query.description == "fast parser"
     assert query.build_tool == "mix"
-    assert query.ignored == ("x:y",)
+    assert query.ignored == ()
 
 
 def test_an_invalid_timestamp_filter_is_ignored() -> None:

@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from hexhub.domain.catalog import downloads
-from hexhub.schema import Package
+from hexhub.schema import Release
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball
 
@@ -77,7 +77,7 @@ async def fill(hub: TestHub, mara: Person) -> Person:
         ("build_tool:mi", []),
         ("name:oak name:acorn", ["acorn"]),
         ("acorn build_tool:mix", []),
-        ("colour:green acorn", ["acorn", "acorn_tools"]),
+        ("colour:green acorn", []),
         (":acorn", []),
         ("extra:acorn", []),
         ("updated_after:2020-01-01T00:00:00Z name:oak", ["oak"]),
@@ -95,8 +95,7 @@ async def test_search_filters_return_the_matching_packages(
 
 async def test_extra_metadata_is_searched_by_containment(hub: TestHub, publisher: Person) -> None:
     with hub.hub.store.view() as view:
-        row = view.get(Package, "hexpm", "oak")
-    assert row is not None
+        (row,) = view.scan(Release, "hexpm", "oak")
     extra = {"foo": "bar", "n": 7, "deep": {"er": "x"}}
     meta = msgspec.structs.replace(row.meta, extra=extra)
     await hub.hub.store.transact(lambda tx: tx.put(msgspec.structs.replace(row, meta=meta)))
