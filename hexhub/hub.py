@@ -381,9 +381,8 @@ class Hub:
     @property
     def lock_check(self) -> LockCheck:
         """A new lock file checker, with an empty cache."""
-        return LockCheck(
-            self.store, self.registry.filtered.rules, self.upstreams, self.timings, self.url
-        )
+        rules = self.registry.filtered.rules
+        return LockCheck(self.store, rules, self.upstreams, self.sources, self.timings, self.url)
 
     @property
     def api_url(self) -> str:

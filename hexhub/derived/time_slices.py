@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 
 from hexhub.derived.table_scans import TIME_SLICE_S
@@ -34,6 +34,16 @@ async def gather(items: Iterable[T], *, turn_s: float = TIME_SLICE_S) -> list[T]
             await asyncio.sleep(0)
             until = time.perf_counter() + turn_s
     return found
+
+
+async def iterate(items: Iterable[T]) -> AsyncIterator[T]:
+    """Like `gather`, for a loop whose body awaits, but may never suspend."""
+    until = time.perf_counter() + TIME_SLICE_S
+    for item in items:
+        yield item
+        if time.perf_counter() >= until:
+            await asyncio.sleep(0)
+            until = time.perf_counter() + TIME_SLICE_S
 
 
 async def read_one(

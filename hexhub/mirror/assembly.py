@@ -36,6 +36,7 @@ from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.lag import Lag
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.path_policies import PathPolicies
+from hexhub.mirror.read_ahead.locked_releases import LockedReleases
 from hexhub.mirror.read_ahead.steps import Steps
 from hexhub.mirror.read_ahead.suspension import Suspension
 from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
@@ -120,6 +121,7 @@ def build_mirror(
     toolchains = ToolchainReadAhead(index, installers, builds, queue, coordinator)
     expiry = Expiry(index, totals, mode, clock.now)
     suspension = Suspension(upstream, queue, clock.now)
+    refresher = PackageRefresher(index, cache, files, poller, coordinator, mode, names)
     read_ahead = ReadAhead(
         index,
         usage,
@@ -128,12 +130,12 @@ def build_mirror(
         queue,
         suspension,
         steps,
+        LockedReleases(index, names, steps, clock.now, refresher.finished),
         toolchains,
         coordinator,
         expiry,
         eviction,
     )
-    refresher = PackageRefresher(index, cache, files, poller, coordinator, mode, names)
     lag = Lag(
         poller,
         refresher,

@@ -328,7 +328,7 @@ class Mirror:
                 Task("mirror_names", self._fetch_names, None, initial_delay_s=0, on_copy=False)
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
-        tasks += [self.read_ahead.task(self.refresher.finished), self.read_ahead.toolchains.task()]
+        tasks += [self.read_ahead.task(), self.read_ahead.toolchains.task()]
         tasks += [*self.complete.tasks(), self.imported.task(), self.lag.task()]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 

@@ -16,6 +16,16 @@ class LockChange(Value, kw_only=True):
     after: str | None = None
 
 
+class LockExternal(Value, kw_only=True):
+    """A dependency that is not a Hex package. `url` has no credentials."""
+
+    name: str
+    source: str
+    url: str | None = None
+    commit: str | None = None
+    version: str | None = None
+
+
 @schema.table("project_locks", key=("organization", "project", "ref"))
 class ProjectLock(Record, kw_only=True):
     """The current lock file of one branch of a project.
@@ -34,6 +44,8 @@ class ProjectLock(Record, kw_only=True):
     packages: int
     other: tuple[str, ...] = ()
     """Non-Hex dependencies, as `name (git)`."""
+    external: tuple[LockExternal, ...] | None = None
+    """Their details, which save parsing the file. None before 0.12.0, or if they are too large."""
     changes: tuple[LockChange, ...] = ()
     sees: tuple[str, ...] = ()
     uploaded_by: str
@@ -122,6 +134,8 @@ class ProjectFindings(Record, kw_only=True):
     """`days` without other organizations' packages. Empty unless the lock file `sees` any."""
     incomplete: bool = False
     """Whether an upstream outage left releases unchecked."""
+    is_ready: bool | None = None
+    """Whether the hub holds every dependency. None if a release before 0.12.0 wrote the row."""
     checked_at: datetime
 
 

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict
 from typing import Any
 from urllib.parse import quote
 
 from cluster import View
-from hexhub.actions.projects import lock_reports
+from hexhub.actions.projects import latest_versions, lock_reports
 from hexhub.actions.projects.lock_reports import LockReport
-from hexhub.derived import table_scans
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.projects import projects
 from hexhub.formats.packages.version import Requirement
 from hexhub.hub import Hub
-from hexhub.schema import DayFindings, ProjectFindings, ProjectLock
+from hexhub.schema import PUBLIC, DayFindings, Organization, ProjectFindings, ProjectLock
+from hexhub.services.repositories.outage_readiness import MissingDependency
 
 LEVELS = ("critical", "high", "medium", "low")
 TURN = 200
@@ -80,6 +84,7 @@ async def overview(
                 "worst": highest_severity(counts),
                 "findings": counts,
                 "incomplete": row is None or row.incomplete or is_partial,
+                "ready_for_outage": bool(row and row.is_ready) and not is_partial,
                 "checked_at": row.checked_at if row else None,
             }
         )
@@ -89,18 +94,60 @@ async def overview(
     return sorted(listed, key=lambda each: (order.index(each["worst"]), each["project"]))
 
 
+def count_unready(view: View) -> dict[str, int]:
+    """Count the hub's projects, and those whose main branch is not known to be ready for an outage."""
+    rows = [
+        view.get(ProjectFindings, each.name, name, locks[0].ref)
+        for each in view.scan(Organization)
+        for name, locks in projects.of_organization(view, each.name).items()
+    ]
+    return {"total": len(rows), "not_ready": sum(not (row and row.is_ready) for row in rows)}
+
+
+async def search(
+    hub: Hub,
+    viewer: Viewer,
+    in_scope: Callable[[str], bool],
+    organizations: Sequence[str],
+    typed: str,
+    requirement: Requirement | None,
+    *,
+    only_outdated: bool,
+) -> list[dict[str, Any]]:
+    """List the branches that use `REPOSITORY/NAME`, or a bare name in any readable repository."""
+    repository, _, name = typed.rpartition("/")
+    repositories = [repository.lower()]
+    if not repository:
+        with hub.store.view() as view:
+            repositories = [PUBLIC, *viewers.repositories(view, viewer)]
+        repositories += [each.row.name for each in hub.upstreams if in_scope(each.row.organization)]
+    # hex.pm once allowed capitals.
+    names = {(each, spelled) for each in repositories for spelled in (name, name.lower())}
+    found = await find_usages(hub, organizations, names, requirement)
+    used = {(each["repository"], each["package"]) for each in found}
+    latest = await latest_versions.find(hub, viewer, in_scope, used)
+    for each in found:
+        each |= _updates(each["version"], latest[each["repository"], each["package"]])
+    return [each for each in found if each["outdated"] or not only_outdated]
+
+
+def _updates(version: str, latest: str | None) -> dict[str, Any]:
+    return {"latest_version": latest, "outdated": latest_versions.is_behind(version, latest)}
+
+
 async def find_usages(
     hub: Hub,
     organizations: Sequence[str],
-    repository: str,
-    package: str,
+    names: Iterable[tuple[str, str]],
     requirement: Requirement | None = None,
 ) -> list[dict[str, Any]]:
-    """List the project branches in these organizations that use a package."""
+    """List the project branches in these organizations that use one of these packages."""
 
     def read(view: View) -> list[dict[str, Any]]:
         return [
-            serialize_branch(hub, lock) | {"package": package, "version": row.version}
+            serialize_branch(hub, lock)
+            | {"repository": repository, "package": package, "version": row.version}
+            for repository, package in sorted(names)
             for lock, row in projects.locks_using(view, repository, package, requirement)
             if lock.organization in organizations
         ]
@@ -110,9 +157,19 @@ async def find_usages(
 
 
 async def serialize_details(
-    hub: Hub, lock: ProjectLock, report: LockReport, in_scope: Callable[[str], bool]
+    hub: Hub,
+    viewer: Viewer,
+    lock: ProjectLock,
+    report: LockReport,
+    missing: Sequence[MissingDependency],
+    in_scope: Callable[[str], bool],
 ) -> dict[str, Any]:
-    """Serialize a branch with its findings, lock file changes and history."""
+    """Serialize a branch with its findings, dependencies, lock file changes and history."""
+    locked = [
+        (each.release.organization, each.release.name, each.release.version)
+        for each in report.releases
+    ]
+    latest = await latest_versions.find(hub, viewer, in_scope, (each[:2] for each in locked))
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
@@ -121,6 +178,13 @@ async def serialize_details(
         | await lock_reports.as_json(report)
         | {
             "refs": refs,
+            "ready_for_outage": not missing,
+            "missing": await time_slices.gather(map(asdict, missing)),
+            "dependencies": await time_slices.gather(
+                {"repository": repository, "package": name, "version": version}
+                | _updates(version, latest[repository, name])
+                for repository, name, version in locked
+            ),
             "changes": [
                 {"package": each.package, "before": each.before, "after": each.after}
                 for each in lock.changes

@@ -77,6 +77,10 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
         first = f"{cached} cached from {upstream['url']}. Complete mirror: {complete['summary']}."
     if transfer := stats.get("last_transfer"):
         first += f" Last transfer: {transfer}."
+    if (projects := stats.get("projects")) and projects["total"]:
+        first += (
+            f" Projects not ready for an outage: {projects['not_ready']} of {projects['total']}."
+        )
     return " ".join([first, *(states or offline)])
 
 

@@ -99,6 +99,9 @@ class CheckedRelease:
     contradicted: bool = False
     signature_failure: str | None = None
     tls_only: bool = False
+    is_hosted: bool = False
+    optional: tuple[str, ...] = ()
+    """The public packages that it optionally depends on."""
 
     @property
     def worst(self) -> str | None:

@@ -86,7 +86,11 @@ def _is_for_all_members(view: View, lock: ProjectLock, result: CheckedRelease) -
 
 
 def record_findings(
-    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+    tx: Transaction,
+    lock: ProjectLock,
+    results: Sequence[CheckedRelease],
+    now: datetime,
+    is_ready: bool | None = None,
 ) -> list[tuple[CheckedRelease, Finding]]:
     """Store the result of a check and return the new findings.
 
@@ -119,6 +123,7 @@ def record_findings(
             incomplete=any(
                 each.not_checked in (OUTAGE, UNCONFIRMED, NO_UPSTREAM) for each in results
             ),
+            is_ready=is_ready,
             checked_at=now,
         )
     )
@@ -132,6 +137,8 @@ def record_and_notify(
     administrators: Sequence[str],
     now: datetime,
     added: Container[LockedRelease] = (),
+    *,
+    is_ready: bool | None = None,
 ) -> None:
     """Store the result of checking a lock file, and send alerts for new findings.
 
@@ -143,7 +150,7 @@ def record_and_notify(
         return  # A newer upload replaced the lock file, and was checked separately.
     if tx.get(Organization, lock.organization) is None:
         return  # A write would conflict with the batches that delete the organization's projects.
-    found = record_findings(tx, lock, results, now)
+    found = record_findings(tx, lock, results, now, is_ready)
     if new_findings := [pair for pair in found if pair[0].release not in added]:
         add_to_digests(tx, current, new_findings, administrators, now)
         _announce(tx, lock, new_findings, now)

@@ -21,11 +21,14 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, Malformed, NotFound
-from hexhub.formats.dependencies.lockfile import Lock, LockedRelease
+from hexhub.formats.dependencies import lockfile
+from hexhub.formats.dependencies.lockfile import ExternalDependency, Lock, LockedRelease
+from hexhub.formats.git import git_names
 from hexhub.formats.packages.version import Requirement, Version
 from hexhub.schema import (
     AcceptedAdvisory,
     LockChange,
+    LockExternal,
     ProjectFile,
     ProjectFindings,
     ProjectLeftover,
@@ -56,6 +59,7 @@ FORGET_MAX = 1000
 REQUIRES_MAX = 200
 CHANGES_MAX = 200
 REMOVE_MAX = 200
+EXTERNAL_SIZE_MAX = 32 * 1024
 
 
 def project_name(given: str) -> str:
@@ -152,6 +156,40 @@ def to_locked_release(row: ProjectRelease) -> LockedRelease:
         row.checksum.hex() if row.checksum else None,
         row.requires,
     )
+
+
+def external_rows(found: Sequence[ExternalDependency]) -> tuple[LockExternal, ...] | None:
+    """Return the value of `ProjectLock.external`."""
+    stored = tuple(
+        LockExternal(
+            name=each.name,
+            source=each.source,
+            url=each.url and git_names.strip_credentials(each.url),
+            commit=each.commit,
+            version=each.version,
+        )
+        for each in found
+    )
+    return stored if len(msgspec.msgpack.encode(stored)) <= EXTERNAL_SIZE_MAX else None
+
+
+def external(view: View, lock: ProjectLock) -> list[ExternalDependency]:
+    """Return the non-Hex dependencies. It may parse the file, so call it on a thread."""
+    if lock.external is not None or not lock.other:
+        return [ExternalDependency(**msgspec.structs.asdict(each)) for each in lock.external or ()]
+    try:
+        parsed = lockfile.read(lock.file, content(view, lock)).external
+    except Malformed:  # stored by an earlier release, whose parser was more lenient
+        return external_names(lock)
+    # Git dependencies on this hub are stored as releases, and `other` omits them.
+    other = set(lock.other)
+    return [each for each in parsed if str(each)[:200] in other or len(other) == 200]
+
+
+def external_names(lock: ProjectLock) -> list[ExternalDependency]:
+    """Return the non-Hex dependencies with only their names and kinds, without parsing the file."""
+    names = (each.removesuffix(")").rpartition(" (") for each in lock.other)
+    return [ExternalDependency(name, source) for name, _, source in names]
 
 
 def content(view: View, lock: ProjectLock) -> bytes:

@@ -42,6 +42,8 @@ class Step(msgspec.Struct, frozen=True):
     with_tarball: bool = False
     skipped: int = 0
     """The number of better releases that are retired, in a cooldown, or lack an allowed dependency."""
+    is_request: bool = False
+    """Whether the files count as requested by a client."""
 
 
 class Outcome(StrEnum):
@@ -138,6 +140,8 @@ class Steps:
                             result.until = self._cache.now()  # its own license may block it
             else:
                 await self._select(step, result)
+            if step.is_request:
+                await self._record_request(name, result.tarball)
         except Postponed:
             result.outcome = Outcome.POSTPONED
         except RetryLater as error:
@@ -146,6 +150,19 @@ class Steps:
         except HubError:
             result.outcome, result.until = Outcome.FAILED, None
         return result
+
+    async def _record_request(self, name: str, tarball: str | None) -> None:
+        """A requested tarball outlasts its removal, so one that a client cannot get is left as is."""
+        paths = [entry_path(name)]
+        if tarball is not None:
+            version = tarball.removeprefix(f"tarballs/{name}-").removesuffix(".tar")
+            known = await self._files.facts.read(name, self._index.get(entry_path(name)))
+            found = await self._verdicts.of_release(known, version, download=False)
+            if not (found.verdict.refused or self._files.removals.is_disputed(known, version)):
+                paths.append(tarball)
+        for path in filter(self.is_cached, paths):
+            self._index.record_request(path)
+            self._index.record_use(path, self._cache.now())
 
     async def _select(self, step: Step, result: Result) -> None:
         if (row := self._index.get(entry_path(step.package))) is None:

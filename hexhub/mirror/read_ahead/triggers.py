@@ -29,6 +29,7 @@ from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.totals import ENTRIES, TARBALLS, group_of
 from hexhub.mirror.cache.usage import Usage
 from hexhub.mirror.eviction import Eviction
+from hexhub.mirror.read_ahead.locked_releases import LockedReleases
 from hexhub.mirror.read_ahead.steps import Result, Step, Steps
 from hexhub.mirror.read_ahead.suspension import Suspension
 from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
@@ -67,6 +68,7 @@ class ReadAhead:
         queue: DownloadQueue,
         suspension: Suspension,
         steps: Steps,
+        locked: LockedReleases,
         toolchains: ToolchainReadAhead,
         coordinator: Coordinator,
         expiry: Expiry,
@@ -80,6 +82,7 @@ class ReadAhead:
         self._queue = queue
         self.suspension = suspension
         self.steps = steps
+        self._locked = locked
         self.toolchains = toolchains
         self._expiry = expiry
         self._eviction = eviction
@@ -109,9 +112,10 @@ class ReadAhead:
             walks[name] = asyncio.create_task(walk.run(name, [ANY]), context=Context())
             walks[name].add_done_callback(lambda _: walks.pop(name))
 
-    def task(self, refreshed: asyncio.Event) -> Task:
+    def task(self) -> Task:
         """Return the task that follows changes. It acts on the member that refreshes packages."""
-        return Task("mirror_read_ahead", self.run, 2 * POLL_EVERY_S, wake=refreshed, on_copy=False)
+        wake = self._locked.wake
+        return Task("mirror_read_ahead", self.run, 2 * POLL_EVERY_S, wake=wake, on_copy=False)
 
     async def run(self) -> None:
         """Walk from the changed packages that are in use, and delete unneeded files."""
@@ -142,6 +146,8 @@ class ReadAhead:
         self._finished = {name: walk for name, walk in self._finished.items() if name in names}
         if not is_active:
             return
+        if self._queue.has_read_ahead:  # first, because the walks can use up the budget
+            await self._locked.run()
         is_expiry_due = await self._expiry.is_due()
         needs_room = self._queue.has_read_ahead and self._eviction.needs_headroom
         follow = partial(self._walk, LRUCache(RESULTS_MAX), must_select=is_expiry_due or needs_room)
@@ -210,6 +216,14 @@ class ReadAhead:
             paths, hash((*versions,)), rules, until, walk.is_postponed, walk.failures
         )
 
+    def locked_advice(self) -> str:
+        """Return why a locked release may be uncached, or how to cache it."""
+        if not self._queue.has_read_ahead:
+            return "read-ahead is off for its upstream, so build through the hub once"
+        if reason := self.suspension.reason:
+            return f"background downloads wait, because {reason}"
+        return "its download is pending, failed or was evicted; upload the lock file again to retry"
+
     def failures(self) -> dict[str, Result]:
         """Return the files that the walks have failed to cache, unless they also lack the room."""
         if self._queue.space.lack(is_fill=False, counts_for_quota=True):
@@ -219,6 +233,7 @@ class ReadAhead:
 
     async def close(self) -> None:
         """Cancel the walks that clients started."""
+        self._locked.close()
         walks = list(self.client_walks.values())
         for walk in walks:
             walk.cancel()

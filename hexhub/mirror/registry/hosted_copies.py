@@ -22,16 +22,30 @@ from hexhub.mirror.registry.verified_files import VerifiedFiles, checksum_of
 from hexhub.mirror.signatures.signed_lists import ListedPackage
 
 LISTS_MAX_AGE = timedelta(seconds=60)
+CHECKED_WITHIN = timedelta(hours=26)
+"""The daily check of projects validates every locked entry within this time, unless it fails."""
 
 
 class HostedCopies:
     def __init__(
-        self, upstream: Upstream, index: CacheIndex, cache: FileCache, files: VerifiedFiles
+        self,
+        upstream: Upstream,
+        index: CacheIndex,
+        cache: FileCache,
+        files: VerifiedFiles,
+        *,
+        is_cache_only: bool = False,
     ) -> None:
+        self._is_cache_only = is_cache_only
         self._index = index
         self._cache = cache
         self._upstream = upstream
         self._files = files
+
+    def cache_only(self) -> HostedCopies:
+        """Return a comparison that sends no request."""
+        parts = self._upstream, self._index, self._cache, self._files
+        return HostedCopies(*parts, is_cache_only=True)
 
     @property
     def is_offline(self) -> bool:
@@ -50,7 +64,7 @@ class HostedCopies:
     async def is_copy(self, name: str, release: wire.RegistryRelease) -> bool:
         """Like `are_copies` for one release, but a cached entry suffices. Raises HubError."""
         checksum = checksum_of(await self._cached_entry(name), release.version)
-        if checksum or self.is_offline:
+        if checksum or self.is_offline or self._is_cache_only:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
@@ -62,7 +76,8 @@ class HostedCopies:
         """
         row = self._index.get("versions") or self._index.get(entry_path(name))
         freshness = self._cache.freshness
-        if row is None or freshness.age(row) < 2 * LISTS_MAX_AGE:
+        max_age = CHECKED_WITHIN if self._is_cache_only else 2 * LISTS_MAX_AGE
+        if row is None or freshness.age(row) < max_age:
             return None
         may_be_copy = await self._may_be_copy(name, release, await self._cached_listing(name))
         return freshness.validated_at(row) if may_be_copy else None
@@ -102,6 +117,8 @@ class HostedCopies:
 
     async def _listed(self, name: str, needs_lists: bool) -> ListedPackage | None:
         settings = self._upstream.settings
+        if self._is_cache_only:
+            return await self._cached_listing(name)
         try:
             async with asyncio.timeout(settings.wait_s):
                 await self._files.lists(LISTS_MAX_AGE)
@@ -132,5 +149,9 @@ class HostedCopies:
 
     async def _entry(self, name: str) -> wire.RegistryPackage:
         files = self._files
+        if self._is_cache_only:
+            if (entry := await self._cached_entry(name)) is None:
+                raise Unreachable(f"the entry of {name} is not cached")
+            return entry
         copy = await self._cache.refresh(entry_path(name), files.package, LISTS_MAX_AGE)
         return await files.read_package(copy.row)

@@ -28,6 +28,7 @@ from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.mirror.registry.companions import Companions
+from hexhub.mirror.registry.hosted_copies import CHECKED_WITHIN
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
@@ -164,6 +165,35 @@ class ReleaseStatuses:
     async def cached(self, name: str, version: str) -> ReleaseStatus:
         """Return the status without a request. Only `lookup` can establish absence."""
         return self._status(await self.cached_package(name), version)
+
+    async def last_known(self, name: str, version: str) -> ReleaseStatus:
+        """Like `lookup`, without a request: the cached lists establish absence, whatever their age."""
+        found = await self.cached(name, version)
+        known, names = found.known, self._names
+        if found.state is State.REMOVED:
+            return found
+        if known.entry is None and (
+            not PACKAGE_NAME.fullmatch(name) or await names.is_unlisted(name)
+        ):
+            return replace(found, state=State.ABSENT)
+        if names.source(name) is not PackageSource.UPSTREAM:
+            is_listed = known.entry is not None or name in (await names.cached_names() or ())
+            return replace(found, state=State.WITHHELD) if is_listed else found
+        if known.entry is None or known.as_of is None:
+            return found
+        age, fresh = self._cache.now() - known.as_of, self._files.package.fresh
+        is_failing = self._upstream.settings.offline or self._poller.is_failing
+        is_failing = is_failing or self._upstream.circuit.state != "closed"
+        stale = age > CHECKED_WITHIN or (is_failing and fresh is not None and age > fresh)
+        if found.state is State.UNDETERMINED and not (
+            stale or partial_marks.is_partial(known.entry)
+        ):
+            return replace(found, state=State.ABSENT)
+        if found.state is State.PRESENT and (
+            disputed := self._files.removals.disputed_state(name, version)
+        ):
+            return ReleaseStatus(disputed, known)
+        return replace(found, stale=stale)
 
     def _status(self, known: KnownPackage, version: str) -> ReleaseStatus:
         if (release := known.releases.get(version)) is not None:

@@ -42,6 +42,7 @@ from hexhub.mirror.signatures.trust import (
     is_tls_only,
 )
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
+from hexhub.services.repositories.outage_readiness import OutageReadiness
 from hexhub.timings import Timings
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
     from hexhub.mirror.named_upstreams import NamedUpstreams
     from hexhub.mirror.releases.release_status import ReleaseStatus
+    from hexhub.mirror.sources.sources import Sources
 
 CONCURRENCY = 16
 UPGRADES_CACHED_MAX = 32
@@ -104,11 +106,17 @@ class LockCheck:
         store: Store,
         rules: ActiveRules,
         upstreams: NamedUpstreams,
+        sources: Sources,
         timings: Timings,
         hub_url: str,
         viewer: Viewer = viewers.UNRESTRICTED,
+        *,
+        is_cache_only: bool = False,
     ) -> None:
         self._hub_url = hub_url
+        self.readiness = OutageReadiness(store, upstreams, sources)
+        self._sources = sources
+        self._is_cache_only = is_cache_only
         self._viewer = viewer
         self._timings = timings
         self._store = store
@@ -117,11 +125,13 @@ class LockCheck:
         self._cached: dict[LockedRelease, RegistryFacts] = {}
         self._upgrades: dict[tuple[PackageKey, frozenset[str]], lock_findings.Upgrades] = {}
 
-    def for_viewer(self, viewer: Viewer) -> LockCheck:
-        """Return a check that treats the hosted packages hidden from a viewer as missing."""
-        return LockCheck(
-            self._store, self._rules, self._upstreams, self._timings, self._hub_url, viewer
-        )
+    def for_viewer(self, viewer: Viewer, *, is_cache_only: bool = False) -> LockCheck:
+        """Return a check that treats the hosted packages hidden from a viewer as missing.
+
+        With `is_cache_only`, it sends no upstream request.
+        """
+        parts = self._store, self._rules, self._upstreams, self._sources, self._timings
+        return LockCheck(*parts, self._hub_url, viewer, is_cache_only=is_cache_only)
 
     async def check(
         self,
@@ -215,6 +225,12 @@ class LockCheck:
             contradicted=facts.contradicted,
             signature_failure=facts.signature_failure,
             tls_only=facts.tls_only and facts.not_checked is None,
+            is_hosted=facts.own,
+            optional=tuple(
+                each.package
+                for each in (facts.release.dependencies if facts.release else ())
+                if each.optional and (each.repository or locked.organization) == PUBLIC
+            ),
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
@@ -321,6 +337,7 @@ class LockCheck:
         assert facts.package is not None
         assert facts.release is not None
         copies, is_public = mirror.names.hosted_copies, locked.organization == PUBLIC
+        copies = copies.cache_only() if self._is_cache_only else copies
         with self._store.view() as view:
             stored = (
                 [] if is_public else _stored_advisories(view, replace(locked, repository=PUBLIC))
@@ -350,6 +367,12 @@ class LockCheck:
     async def _load_remote(
         self, mirror: Mirror, remote: list[LockedRelease], found: dict[LockedRelease, RegistryFacts]
     ) -> None:
+        if self._is_cache_only:
+            async for each in time_slices.iterate(remote):
+                status = await mirror.releases.last_known(each.name, each.version)
+                found[each] = await _from_status(mirror, each, status, download=False)
+            return
+
         async def load(pending: Iterator[LockedRelease]) -> None:
             for each in pending:
                 with suppress(HubError, TimeoutError):
@@ -421,8 +444,13 @@ async def _from_status(
     mirror: Mirror, locked: LockedRelease, status: ReleaseStatus, *, download: bool
 ) -> RegistryFacts:
     known, state, verdicts = status.known, status.state, mirror.verdicts
-    package = known.entry and verdicts.with_advisories(known.entry)
-    flagged = verdicts.with_advisories(known.flagged(locked.version))
+    package, alone = known.entry, known.flagged(locked.version)
+    flagged = verdicts.with_advisories(alone)
+    if package and (flagged.advisories, flagged.repository) != (
+        alone.advisories,
+        package.repository,
+    ):
+        package = verdicts.with_advisories(package)
     found = await verdicts.of_release(known, locked.version, download=download)
     has_findings = found.verdict.refused or lock_findings.of_release(
         locked, flagged, flagged.releases[0]

@@ -24,6 +24,7 @@ from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory,
     Advisory,
+    AllowedSource,
     CachedFile,
     Membership,
     ProjectFindings,
@@ -31,6 +32,7 @@ from hexhub.schema import (
     Release,
     ReleaseFacts,
     Rule,
+    SourceRepository,
     UpstreamRemoval,
 )
 from hexhub.services.jobs import operations
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
     from cluster import Node
     from hexhub.domain.projects.lock_findings import CheckedRelease
     from hexhub.formats.dependencies.lockfile import LockedRelease
+    from hexhub.services.repositories.outage_readiness import OutageReadiness
 
 LOOK_EVERY_S = 5.0
 SETTLE_S = 2.0
@@ -46,11 +49,12 @@ SETTLE_S = 2.0
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
-CONCERN = frozenset(
+GIT_SOURCES = frozenset({AllowedSource, SourceRepository})
+CONCERN = GIT_SOURCES.union(
     {AcceptedAdvisory, Advisory, Release, Rule, CachedFile, ReleaseFacts, UpstreamRemoval}
 )
 ENTRY = "packages/"
-"""Path prefix of registry entries in the mirror cache."""
+TARBALL = "tarballs/"
 CHECK_EVERY = timedelta(days=1)
 
 LockKey = tuple[str, str, str]
@@ -59,6 +63,8 @@ RowKey = tuple[type[Record], tuple[str, ...]]
 
 class LockChecker(Protocol):
     """Finds problems in locked releases. Implemented in `services/repositories/lock_check.py`."""
+
+    readiness: OutageReadiness
 
     async def check(
         self,
@@ -129,7 +135,7 @@ class ProjectChecks:
         """Buffer the changed rows that can affect findings."""
         at = self._clock.monotonic()
         for record, key in change.keys or ():
-            if record in CONCERN and (record is not CachedFile or _is_entry(key[0])):
+            if record in CONCERN and (record is not CachedFile or _is_of_package(key[0])):
                 self._changes[record, key] = at
                 self._wake.set()
 
@@ -165,7 +171,9 @@ class ProjectChecks:
             old = [
                 (row.organization, row.project, row.ref)
                 for row in view.scan(ProjectFindings)
-                if (row.incomplete and self._has_upstream) or row.checked_at + CHECK_EVERY <= now
+                if (row.incomplete and self._has_upstream)
+                or row.is_ready is None
+                or row.checked_at + CHECK_EVERY <= now
             ]
         await self._check_each(old)
 
@@ -198,8 +206,14 @@ class ProjectChecks:
                 row.username for row in members if row.role == "admin"
             ]
         notified = administrators.get(lock.organization, [])
+        is_ready = not await check.readiness.find_missing(lock, results)
         await self._store.transact(
-            project_alerts.record_and_notify, lock, results, notified, self._clock.now()
+            project_alerts.record_and_notify,
+            lock,
+            results,
+            notified,
+            self._clock.now(),
+            is_ready=is_ready,
         )
 
     async def _send(self) -> None:
@@ -239,13 +253,20 @@ def _affected_branches(view: View, changes: Iterable[RowKey]) -> dict[LockKey, N
     found: dict[LockKey, None] = {}
     prefixes: set[tuple[str, ...]] = set()
     versions: dict[tuple[str, str, str], None] = {}
+    locations: set[str] = set()
     for record, key in changes:
-        if record is Rule or (record is CachedFile and not _is_entry(key[0])):
+        if record is Rule or (record is CachedFile and not _is_of_package(key[0])):
             prefixes.add(())
+        elif record in GIT_SOURCES:
+            locations.add(key[0].lower())
         elif record is AcceptedAdvisory:
             prefixes.add(tuple(filter(None, key[:2])))
         else:
             versions |= dict.fromkeys(_affected_versions(view, record, key, users))
+    for lock in view.scan(ProjectLock) if locations else ():
+        urls = " ".join(each.url or "" for each in lock.external or ()).lower()
+        if any(each in urls for each in locations) or (lock.other and lock.external is None):
+            found[_key(lock)] = None
     for prefix in sorted(prefixes):
         found |= dict.fromkeys(map(_key, view.scan(ProjectLock, *prefix)))
     for repository, package, version in versions:
@@ -259,13 +280,14 @@ def _affected_versions(
     key: tuple[str, ...],
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield (repository, package, version) for a changed release, removal, entry or advisory."""
+    """Yield (repository, package, version) for a changed release, removal, file or advisory."""
     if record in (Release, ReleaseFacts, UpstreamRemoval):
         yield key[0], key[1], key[2]
     elif record is CachedFile:
         upstream, path = cached_files.split_key(key[0])
-        name = path.removeprefix(ENTRY)
-        yield from ((upstream, name, version) for version in locked(upstream, name))
+        name, _, rest = path.partition("/")[2].partition("-")
+        versions = [rest.removesuffix(".tar")] if rest else locked(upstream, name)
+        yield from ((upstream, name, version) for version in versions)
     elif (advisory := view.get(Advisory, key[0])) is not None:
         for about in advisory.affected:
             for version in locked(about.repository, about.package):
@@ -273,8 +295,8 @@ def _affected_versions(
                     yield about.repository, about.package, version
 
 
-def _is_entry(key: str) -> bool:
-    return cached_files.split_key(key)[1].startswith(ENTRY)
+def _is_of_package(key: str) -> bool:
+    return cached_files.split_key(key)[1].startswith((ENTRY, TARBALL))
 
 
 def _key(lock: ProjectLock) -> LockKey:

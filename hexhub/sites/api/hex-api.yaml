@@ -1704,9 +1704,14 @@ paths:
       - $ref: '#/components/parameters/organization'
       - name: package
         in: query
-        description: Filter by dependency, as `NAME` or `ORGANIZATION/NAME`.
+        description: Filter by dependency, as `REPOSITORY/NAME`, or as `NAME` in every readable repository.
         schema:
           type: string
+      - name: outdated
+        in: query
+        description: With `package`, only the branches whose version precedes `latest_version`.
+        schema:
+          type: boolean
       - name: requirement
         in: query
         description: Filter by the dependency's version, such as `< 2.1`.
@@ -7786,10 +7791,19 @@ components:
           type: string
         sbom_url:
           type: string
+        repository:
+          type: string
         package:
           type: string
         version:
           type: string
+        latest_version:
+          $ref: '#/components/schemas/LatestVersion'
+        outdated:
+          type: boolean
+        ready_for_outage:
+          description: Whether the hub held every dependency of the main branch at its last check.
+          type: boolean
         refs:
           type: array
           items:
@@ -8082,6 +8096,60 @@ components:
       - high
       - low
       - medium
+    LatestVersion:
+      description: The newest stable release that is neither retired nor blocked, or null if none is known.
+      type:
+      - string
+      - 'null'
+    ProjectDependency:
+      type: object
+      properties:
+        repository:
+          type: string
+        package:
+          type: string
+        version:
+          type: string
+        latest_version:
+          $ref: '#/components/schemas/LatestVersion'
+        outdated:
+          type: boolean
+      required:
+      - latest_version
+      - outdated
+      - package
+      - repository
+      - version
+    MissingDependency:
+      type: object
+      properties:
+        repository:
+          description: Null for a dependency that is not a Hex package.
+          type:
+          - string
+          - 'null'
+        package:
+          type: string
+        version:
+          description: The version or Git commit. Null for an optional dependency that is not locked.
+          type:
+          - string
+          - 'null'
+        reason:
+          type: string
+          enum:
+          - not_cached
+          - not_mirrored
+          - not_found
+          - blocked
+        text:
+          type: string
+      required:
+      - package
+      - reason
+      - repository
+      - text
+      - version
     ProjectFindings:
       type: object
       properties:
@@ -8150,6 +8218,17 @@ components:
           type: array
           items:
             type: string
+        ready_for_outage:
+          description: Whether the hub can serve every dependency without its upstreams.
+          type: boolean
+        missing:
+          type: array
+          items:
+            $ref: '#/components/schemas/MissingDependency'
+        dependencies:
+          type: array
+          items:
+            $ref: '#/components/schemas/ProjectDependency'
         changes:
           type: array
           items:

@@ -13,7 +13,7 @@ from hexhub.errors import BadRequest
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Routes
-from hexhub.schema import PUBLIC, ProjectLock
+from hexhub.schema import ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared.accounts import request_notices
@@ -50,22 +50,21 @@ def _lock(call: Call) -> ProjectLock:
 
 @routes.get(PATH, allow=access.PROJECT_READER)
 async def index(call: Call) -> StreamResponse:
-    """List projects, optionally filtered by `package` and `requirement`."""
+    """List projects, optionally filtered by `package`, `requirement` and `outdated`."""
     _require(call)
     name = call.path["organization"]
+    in_scope = projects_locks.repository_scope(call.hub, call.viewer)
     if (package := call.query.get("package")) is None:
-        listed = await projects_json.overview(
-            call.hub, name, projects_locks.repository_scope(call.hub, call.viewer)
-        )
-        return responses.resource(call, listed)
-    repository, _, package = package.rpartition("/")
+        return responses.resource(call, await projects_json.overview(call.hub, name, in_scope))
     requirement_text = call.query.get("requirement")
     requirement = projects.parse_requirement(requirement_text) if requirement_text else None
-    found = await projects_json.find_usages(
-        call.hub, [name], repository or PUBLIC, package, requirement
+    only_outdated = call.query.get("outdated") == "true"
+    found = await projects_json.search(
+        call.hub, call.viewer, in_scope, [name], package, requirement, only_outdated=only_outdated
     )
     if not found:
-        await request_notices.suggest_in_header(call, call.viewer, repository or PUBLIC, package)
+        repository, _, package = package.rpartition("/")
+        await request_notices.suggest_in_header(call, call.viewer, repository or None, package)
     return responses.resource(call, found)
 
 
@@ -74,10 +73,12 @@ async def show(call: Call) -> StreamResponse:
     """Return a project with the findings for one branch's lock file."""
     lock = _lock(call)
     report = await projects_locks.recheck(call, lock)
+    missing = await projects_locks.find_missing(call, lock, report)
+    in_scope = projects_locks.repository_scope(call.hub, call.viewer)
     return await responses.large_resource(
         call,
         await projects_json.serialize_details(
-            call.hub, lock, report, projects_locks.repository_scope(call.hub, call.viewer)
+            call.hub, call.viewer, lock, report, missing, in_scope
         ),
     )
 

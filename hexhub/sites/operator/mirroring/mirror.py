@@ -11,7 +11,8 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.actions.hub_config import upstreams
-from hexhub.derived import time_slices
+from hexhub.actions.projects import projects_json
+from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import split_package
 from hexhub.errors import (
@@ -341,7 +342,7 @@ async def show_suspension(hub: Hub) -> object:
     upstream: {url: str, offline: bool, paused: bool,
     key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, in_flight: int}, last_transfer: str|null,
-    transfer: """
+    projects~: {total: int, not_ready: int}, transfer: """
     + TRANSFER_STATUS
     + ", complete: "
     + COMPLETE_STATUS
@@ -349,8 +350,10 @@ async def show_suspension(hub: Hub) -> object:
     query=UPSTREAM,
 )
 async def stats(call: Call) -> object:
-    """Return the cache size, request counts and upstream status."""
-    return await statistics(require_mirror(call))
+    """Return the cache size, request counts, upstream status and the projects' outage readiness."""
+    found = await statistics(require_mirror(call))
+    counts = await table_scans.read_in_thread(call.hub.store, projects_json.count_unready)
+    return found | {"projects": counts}
 
 
 async def statistics(mirror: Mirror) -> dict[str, object]:

@@ -79,7 +79,7 @@ def add_to_header(call: Call, notices: Sequence[ChangeNotice], *, labeled: bool 
         responses.append_message(call, label + notice.message.removesuffix("."))
 
 
-async def suggest_in_header(call: Call, viewer: Viewer, repository: str, name: str) -> None:
+async def suggest_in_header(call: Call, viewer: Viewer, repository: str | None, name: str) -> None:
     """Name the likely targets of an unknown package, for a response that has no room for them."""
     match = await typed_packages.check(call.hub, viewer, repository, name, "", Intent.EXACT)
     if match.suggestions:

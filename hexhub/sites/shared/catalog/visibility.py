@@ -42,9 +42,9 @@ async def registry_resource(hub: Hub, viewer: Viewer, repository: str, path: str
     return await hub.registry.filtered.get(repository, path)
 
 
-def lock_check(call: Call) -> LockCheck:
+def lock_check(call: Call, *, is_cache_only: bool = False) -> LockCheck:
     """Return a lock file check that treats the packages hidden from the caller as missing."""
-    return call.hub.lock_check.for_viewer(call.viewer)
+    return call.hub.lock_check.for_viewer(call.viewer, is_cache_only=is_cache_only)
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,7 @@ from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
 from hexhub.services.repositories import lock_upstreams
+from hexhub.services.repositories.outage_readiness import MissingDependency
 from hexhub.sites.shared.catalog import visibility
 
 WHOLE_HUB = "hub"
@@ -290,6 +291,7 @@ async def upload(
             size=len(data),
             packages=len(releases),
             other=tuple(str(each)[:200] for each in report.external[:200]),
+            external=await asyncio.to_thread(projects.external_rows, report.external),
             changes=await asyncio.to_thread(projects.changes, known, releases)
             if known is not None
             else (),
@@ -326,9 +328,24 @@ async def _record_findings(
     if len(added) < len(report.found):
         members = await table_scans.collect_rows(store, Membership, lock.organization)
         administrators = [row.username for row in members if row.role == "admin"]
+    is_ready = not await find_missing(call, lock, report)
     await store.transact(
-        project_alerts.record_and_notify, lock, report.releases, administrators, call.now, added
+        project_alerts.record_and_notify,
+        lock,
+        report.releases,
+        administrators,
+        call.now,
+        added,
+        is_ready=is_ready,
     )
+
+
+async def find_missing(
+    call: Call, lock: ProjectLock, report: LockReport
+) -> list[MissingDependency]:
+    """Return the dependencies that the hub could not serve during an outage."""
+    readiness = visibility.lock_check(call).readiness
+    return await readiness.find_missing(lock, report.releases, report.external)
 
 
 async def releases_of(hub: Hub, lock: ProjectLock) -> list[LockedRelease]:
@@ -349,10 +366,7 @@ async def load(hub: Hub, lock: ProjectLock) -> Lock:
     try:
         parsed = await _parse(lock.file, data)
     except Malformed:  # stored by an earlier release, whose parser was more lenient
-        names = (each.removesuffix(")").rpartition(" (") for each in lock.other)
-        return Lock(
-            lock.file, tuple(releases), tuple(ExternalDependency(a, b) for a, _, b in names)
-        )
+        return Lock(lock.file, tuple(releases), tuple(projects.external_names(lock)))
     # Git dependencies on this hub are stored after the Hex packages.
     releases, from_git = releases[: len(parsed.releases)], releases[len(parsed.releases) :]
     entries, external = await projects_git.split(hub, parsed)
@@ -378,10 +392,22 @@ def _require_current(view: View, lock: ProjectLock) -> None:
         raise Unavailable("the lock file was just replaced; retry the request")
 
 
-async def recheck(call: Call, lock: ProjectLock) -> LockReport:
-    """Check a stored lock file against current data. Raises Unavailable."""
-    loaded = await load(call.hub, lock)
-    checked = await visibility.lock_check(call).check(
+def _read_external(view: View, lock: ProjectLock) -> tuple[ExternalDependency, ...]:
+    _require_current(view, lock)
+    return tuple(projects.external(view, lock))
+
+
+async def recheck(call: Call, lock: ProjectLock, *, is_cache_only: bool = False) -> LockReport:
+    """Check a stored lock file against current data, or for a page against the cache.
+
+    Raises Unavailable.
+    """
+    if is_cache_only:  # a page needs no line numbers, which saves parsing the file
+        external = await table_scans.read_in_thread(call.hub.store, _read_external, lock)
+        loaded = Lock(lock.file, tuple(await releases_of(call.hub, lock)), external)
+    else:
+        loaded = await load(call.hub, lock)
+    checked = await visibility.lock_check(call, is_cache_only=is_cache_only).check(
         loaded.releases, repository_scope(call.hub, call.viewer), lock.organization, lock.project
     )
     if unreadable := set(lock.unreadable):

@@ -7,14 +7,15 @@ from typing import Any
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.actions.catalog import typed_packages
-from hexhub.actions.projects import lock_reports, projects_json
+from hexhub.actions.projects import latest_versions, lock_reports, projects_json
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.projects import accepted_advisories, projects
+from hexhub.domain.projects.lock_findings import CheckedRelease
 from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
+from hexhub.schema import ProjectFindings, ProjectLock
 from hexhub.sites.shared.projects import projects_locks, projects_sbom
 from hexhub.sites.web.common import chart, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -113,19 +114,27 @@ async def _index(
     package, requirement_text = (
         str(call.query.get(each, "")).strip() for each in ("package", "versions")
     )
+    only_outdated = call.query.get("outdated") == "true"
+    in_scope = projects_locks.repository_scope(call.hub, call.viewer)
     found, error_message, match = None, None, None
     if package:
         repository, _, name = package.lower().rpartition("/")
         try:
             requirement = projects.parse_requirement(requirement_text) if requirement_text else None
-            found = await projects_json.find_usages(
-                call.hub, names, repository or PUBLIC, name, requirement
+            found = await projects_json.search(
+                call.hub,
+                call.viewer,
+                in_scope,
+                names,
+                package,
+                requirement,
+                only_outdated=only_outdated,
             )
         except Invalid as error:
             error_message = str(error.errors["requirement"])
         if not found:
             match = await typed_packages.check(
-                call.hub, call.viewer, repository or PUBLIC, name, "", Intent.EXACT
+                call.hub, call.viewer, repository or None, name, "", Intent.EXACT
             )
     head: dict[str, Any] = {"organization": None}
     if one is not None:
@@ -148,12 +157,12 @@ async def _index(
         projects=[
             each
             for name in names
-            for each in await projects_json.overview(
-                call.hub, name, projects_locks.repository_scope(call.hub, call.viewer)
-            )
+            if found is None
+            for each in await projects_json.overview(call.hub, name, in_scope)
         ],
         package=package,
         versions=requirement_text,
+        only_outdated=only_outdated,
         found=found,
         error_message=error_message,
         levels=projects_json.LEVELS,
@@ -167,19 +176,27 @@ async def show(call: Call) -> StreamResponse:
 
 
 async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Response:
-    report = await projects_locks.recheck(call, lock)
+    report = await projects_locks.recheck(call, lock, is_cache_only=True)
+    missing = await projects_locks.find_missing(call, lock, report)
+    in_scope = projects_locks.repository_scope(call.hub, call.viewer)
     with call.hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
     dependencies, pager = paginate(
         call, [*report.releases, *report.external], projects_json.page_path(lock)
     )
+    locked = (each.release for each in dependencies if isinstance(each, CheckedRelease))
+    names = ((each.organization, each.name) for each in locked)
     shown = report.found[:FINDINGS_SHOWN_MAX]
     return await pages.long_page(
         "orgs/project.html",
         status=422 if errors else 200,
         errors=errors,
         dependencies=dependencies,
+        latest=await latest_versions.find(call.hub, call.viewer, in_scope, names),
+        is_behind=latest_versions.is_behind,
+        missing=missing[:FINDINGS_SHOWN_MAX],
+        missing_count=len(missing),
         pager_of=pager,
         found=shown,
         acceptable={
@@ -192,11 +209,7 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
         refs=refs,
         report=report,
         reports=lock_reports,
-        chart=chart.findings(
-            projects_json.visible_days(
-                lock, row, projects_locks.repository_scope(call.hub, call.viewer)
-            )
-        ),
+        chart=chart.findings(projects_json.visible_days(lock, row, in_scope)),
         **_form_values(call, lock.organization, lock.project),
     )
 

@@ -11,7 +11,7 @@ from hexhub.actions.projects import projects_json
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Requirement
+from hexhub.schema import Requirement
 from hexhub.services.search import PackageSummary, Query
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 
@@ -32,7 +32,7 @@ class Dependant:
 
 async def find(call: Call, repository: str, name: str) -> Sequence[PackageSummary]:
     """List packages with any release that depends on this one, most downloaded first."""
-    wanted = Query(depends=name if repository == PUBLIC else f"{repository}:{name}")
+    wanted = Query(depends=f"{repository}/{name}".lower())
     return await VisibleLists(call).packages_with_today(wanted, "recent_downloads")
 
 
@@ -52,7 +52,7 @@ async def projects(call: Call, repository: str, name: str) -> list[dict[str, Any
         return []
     with call.hub.store.view() as view:
         joined = [each.name for each in organizations.of_user(view, person.username)]
-    return await projects_json.find_usages(call.hub, joined, repository, name) if joined else []
+    return await projects_json.find_usages(call.hub, joined, [(repository, name)]) if joined else []
 
 
 def with_requirements(

@@ -124,8 +124,11 @@ async def _versions(
         sums = {
             each.version: downloads.including_today(view, each, call.now.date()) for each in listed
         }
-    available = values["available"]
+    available, mirror = values["available"], call.hub.mirror
+    # The cached versions reveal what the hub's users depend on.
+    is_shown = not found.ours and not call.actor.anonymous
     return {
+        "held": mirror.cached.servable_tarballs(release.package) if mirror and is_shown else (),
         "listed": listed,
         "pager_of": pager_of,
         "sums": sums,

@@ -1,0 +1,213 @@
+"""An upload caches its releases, and its project reports what an outage would break."""
+
+import re
+
+import pytest
+from aiohttp.web import Response
+
+from hexhub.formats.repository.registry import Dependency
+from hexhub.schema import PrefetchedFile
+from hexhub.services.security_checks.projects_checks import ProjectChecks
+from tests.hexhub.browser import Browser
+from tests.hexhub.mirror.read_ahead.walks import adjust, follow, mirror_of, unrequested
+from tests.hexhub.mirror.release_checks import add_rules, settle
+from tests.hexhub.packages import package
+from tests.support.locks import mix_lock
+from tests.support.packages import Requirement
+
+PASSWORD = "a good password"
+PROJECTS = "/orgs/acme/projects"
+OLD = "tarballs/web-1.0.0.tar"
+
+
+class Team:
+    def __init__(self, world, node, mara, browser):
+        self.world, self.node, self.mara, self.browser = world, node, mara, browser
+        hub = node.hub.hub
+        self.checks = ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock)
+        hub.store.subscribe(self.checks.changed)
+
+    async def upload(self, releases, *more, project="shop"):
+        lock = mix_lock(releases, *more)
+        response = await self.mara.put(f"/api{PROJECTS}/{project}/lock", data=lock)
+        assert response.status in (200, 503), response.body
+
+    async def run_tasks(self):
+        await follow(self.world, self.node)
+        await self.checks.check_changed()
+
+    async def missing(self):
+        """Return the reasons by package. The page, the list and `status` must agree."""
+        shown = (await self.mara.get(f"/api{PROJECTS}/shop")).value
+        is_ready = not shown["missing"]
+        (listed,) = (await self.mara.get(f"/api{PROJECTS}")).value
+        assert (shown["ready_for_outage"], listed["ready_for_outage"]) == (is_ready, is_ready)
+        assert ("Ready for an outage" in await self.page(f"{PROJECTS}/shop")) == is_ready
+        assert ("Not ready for an outage: 1 of 1" in await self.page("/projects")) != is_ready
+        status = await self.node("status")
+        assert f"Projects not ready for an outage: {int(not is_ready)} of 1." in status.out
+        return {each["package"]: each["reason"] for each in shown["missing"]}
+
+    async def page(self, path):
+        """Return a page's text. It must send no upstream request."""
+        await settle(self.node)
+        before = self.world.upstream.requests.copy()
+        page = await self.browser.get(path)
+        await settle(self.node)
+        assert (page.status, self.world.upstream.requests) == (200, before)
+        return " ".join(re.sub(r"<[^>]*>", " ", page.text).split())
+
+
+@pytest.fixture
+async def team(world):
+    """The locked web 1.0.0 is not the release that read-ahead selects."""
+    world.upstream.publish("web", "1.0.1")
+    node = await world.start("hub", dependency_check="off")
+    mara = await node.hub.user("mara", password=PASSWORD)
+    await node.hub.organization("acme", mara)
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    return Team(world, node, mara, browser)
+
+
+async def fail(_):
+    return Response(status=503)
+
+
+async def test_an_upload_caches_its_releases_as_requested_files_without_the_prefetch_mark(team):
+    await team.upload({"web": "1.0.0"})
+    assert await team.missing() == {"web": "not_cached"}
+    code = (await team.node("status")).code
+
+    await team.run_tasks()
+
+    assert await team.missing() == {}
+    assert (await team.node("status")).code == code
+    assert OLD not in unrequested(team.node)
+    with team.node.hub.hub.store.view() as view:
+        assert list(view.scan(PrefetchedFile)) == []
+
+
+async def test_an_evicted_release_is_named_until_the_next_upload(team):
+    await team.upload({"web": "1.0.0", "extra": "1.0.0"})
+    await team.run_tasks()
+    assert (await team.node("mirror", "evict", "--path", OLD)).code == 0
+    await team.run_tasks()
+    assert await team.missing() == {"web": "not_cached"}
+    assert "web 1.0.0 not cached" in await team.page(f"{PROJECTS}/shop")
+
+    await team.upload({"web": "1.0.0", "extra": "1.0.0"})
+    await team.run_tasks()
+    assert await team.missing() == {}
+
+
+async def test_a_failed_download_is_retried_after_a_restart(world, team):
+    world.upstream.statuses[f"/{OLD}"] = 404
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    assert await team.missing() == {"web": "not_cached"}
+    world.upstream.statuses.clear()
+    node = await world.start("hub")
+    await follow(world, node)
+    assert mirror_of(node).cached.is_requested(OLD)
+
+
+async def test_an_upload_during_an_outage_is_cached_afterwards(world, team):
+    world.upstream.outage = fail
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    world.upstream.outage = None
+    await world.advance(minutes=10)
+    await mirror_of(team.node).upstream.probe()
+    await team.run_tasks()
+    assert await team.missing() == {}
+
+
+async def test_a_blocked_release_is_not_downloaded(world, team):
+    await add_rules(team.node, "deny web == 1.0.0")
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    assert await team.missing() == {"web": "blocked"}
+    assert world.upstream.requests[f"/{OLD}"] == 0
+
+
+@pytest.mark.parametrize(("limit", "why"), [("off", "read-ahead is off"), ("quota", "quota")])
+async def test_the_limits_of_read_ahead_apply(world, team, limit, why):
+    if limit == "off":
+        adjust(team.node, read_ahead=0)
+    else:
+        served = await team.mara.get("/repo/tarballs/extra-1.0.0.tar")
+        await settle(team.node)
+        mirror_of(team.node).quota.limit = len(served.body)
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    assert await team.missing() == {"web": "not_cached"}
+    assert why in await team.page(f"{PROJECTS}/shop")
+    assert world.upstream.requests[f"/{OLD}"] == 0
+
+
+@pytest.mark.parametrize("locked", ["app", "acme/core"])
+async def test_the_entry_of_an_optional_dependency_is_needed(world, team, locked):
+    world.upstream.publish("app", "1.0.0", needs=[Dependency("extra", "~> 1.0", optional=True)])
+    core = package("core", requirements={"extra": Requirement("~> 1.0", optional=True)})
+    assert (await team.mara.publish(core, repository="acme")).status == 201
+    await team.upload({locked: "1.0.0"})
+    await team.run_tasks()
+    assert await team.missing() == {}
+    assert (await team.node("mirror", "evict", "--path", "packages/extra")).code == 0
+    assert "extra the registry entry" in await team.page(f"{PROJECTS}/shop")
+
+
+async def test_dependencies_that_the_hub_cannot_cache_are_named(world, team):
+    git = f'"icons": {{:git, "https://git.example.com/acme/icons.git", "{"a" * 40}", []}}'
+    await team.upload({"web": "9.0.0", "secret_name": "1.0.0", "other/core": "1.0.0"}, git)
+    await team.run_tasks()
+    assert await team.missing() == {
+        "web": "not_found",
+        "secret_name": "not_found",
+        "core": "not_mirrored",
+        "icons": "not_mirrored",
+    }
+    page = await team.page(f"{PROJECTS}/shop")
+    assert "web 9.0.0 release not found" in page
+    assert "secret_name 1.0.0 package not found" in page
+    assert not [path for path in world.upstream.requests if "secret_name" in path or "core" in path]
+
+
+async def test_the_latest_version_is_stable_and_neither_retired_nor_blocked(world, team):
+    for version in ("1.1.0", "1.2.0", "2.0.0-rc.1"):
+        world.upstream.publish("web", version)
+    world.upstream.retire("web", "1.2.0")
+    await add_rules(team.node, "deny web == 1.1.0")
+    await team.upload({"web": "1.0.0", "nothing": "1.0.0"})
+    await team.upload({"web": "1.0.1"}, project="blog")
+    await world.advance(hours=20)  # every entry has expired
+
+    page = await team.page(f"{PROJECTS}/shop")
+    assert "web 1.0.0 1.0.1 outdated hexpm No findings" in page
+    assert "nothing 1.0.0 unknown" in page
+    behind = await team.page("/projects?package=web&outdated=true")
+    assert ("acme/shop" in behind, "acme/blog" in behind) == (True, False)
+    shown = (await team.mara.get(f"/api{PROJECTS}/shop")).value["dependencies"]
+    assert [(each["latest_version"], each["outdated"]) for each in shown] == [
+        (None, False),
+        ("1.0.1", True),
+    ]
+
+
+async def test_the_page_of_a_private_copy_sends_no_upstream_request(world, team):
+    copy = world.upstream.files["/tarballs/extra-1.0.0.tar"]
+    assert (await team.node("package", "allow", "acme/extra")).code == 0
+    assert (await team.mara.publish(copy, repository="acme")).status == 201
+    await team.upload({"acme/extra": "1.0.0"})
+    await world.advance(hours=2)
+    assert "extra 1.0.0 1.0.0 acme No findings" in await team.page(f"{PROJECTS}/shop")
+
+
+async def test_the_versions_tab_marks_cached_releases_for_signed_in_users(team):
+    adjust(team.node, read_ahead=0)
+    await team.mara.get(f"/repo/{OLD}")
+    path = "/packages/web?show=versions"
+    assert (await team.browser.get(path)).text.count(">cached<") == 1
+    page = await Browser(team.node.hub).get(path)
+    assert (page.status, ">cached<" in page.text) == (200, False)
