@@ -70,11 +70,15 @@ async def return_to_package(call: Call) -> StreamResponse:
 @routes.post(PATH + "/retire", allow=RECENTLY_AUTHENTICATED)
 @_form_handler("version", "reason", "message")
 async def retire(call: Call) -> None:
-    """Retire a release."""
+    """Retire a release, or all that are not retired yet."""
     why = releases.parse_retirement(form_text(call, "reason"), form_text(call, "message") or None)
-    await call.hub.store.transact(
-        releases.retire, call.origin, *_package_key(call), form_text(call, "version"), why, call.now
-    )
+    hub, key, version = call.hub, _package_key(call), form_text(call, "version")
+    if version == "all":
+        await hub.jobs.operations.run(
+            releases.retire_all, call.origin, *key, why, replace=False, now=call.now
+        )
+    else:
+        await hub.store.transact(releases.retire, call.origin, *key, version, why, call.now)
 
 
 @routes.post(PATH + "/unretire", allow=RECENTLY_AUTHENTICATED)

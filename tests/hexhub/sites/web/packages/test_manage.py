@@ -41,6 +41,25 @@ async def test_a_release_is_retired_and_unretired(hub: TestHub, owner: Browser) 
     assert release(hub).retirement is None
 
 
+async def test_an_owner_retires_the_whole_package(hub: TestHub, owner: Browser) -> None:
+    page = await owner.get(PAGE)
+    assert "/help/manual/publishing#pull-a-bad-release" in page.text
+    assert 'value="all"' in page.text
+    tomas = Browser(hub)
+    await tomas.sign_in("tomas", PASSWORD)
+    form = {"version": "all", "reason": "deprecated", "message": "Use fir"}
+    fields = (await tomas.get("/")).form("/logout").fields | form
+    assert (await tomas.post(f"{BASE}/retire", fields)).status in (403, 404)
+    assert release(hub).retirement is None
+
+    await owner.send(PAGE, f"{BASE}/retire", version="1.0.0", reason="security", message="Leaks")
+    assert (await owner.send(PAGE, f"{BASE}/retire", **form)).status == 303
+
+    with hub.hub.store.view() as view:
+        reasons = [each.retirement.reason for each in view.scan(Release, "hexpm", "pine")]
+    assert reasons == ["security", "deprecated"]
+
+
 async def test_the_manage_page_shows_validation_errors(owner: Browser) -> None:
     form = {"version": "1.0.0", "reason": "none", "message": "x"}
     response = await owner.send(PAGE, f"{BASE}/retire", **form)
