@@ -9,7 +9,6 @@ from hexhub.domain.accounts import organizations, permissions, users
 from hexhub.domain.core import validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.projects import projects
 from hexhub.errors import Forbidden, Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.spelling import nearest
@@ -169,8 +168,8 @@ def _access_problem(view: View, owner: str, domain: Domain, resource: str | None
         organization, _, project = str(resource).partition("/")
         if (domain == "project") != bool(project):
             return "write it as ORGANIZATION/PROJECT" if domain == "project" else NO_ACCESS
-        if project and not projects.is_project_name(project):
-            return f"no project can have this name: {projects.NAME_RULE}"
+        if project and (problem := validation.project_name(project)):
+            return f"no project can have this name: {problem}"
         allowed = (
             organization == name
             if kind == "org"

@@ -15,6 +15,7 @@ CONTROLS = "must not contain control characters"
 USERNAME = re.compile(r"[a-z0-9_\-.]+")
 PACKAGE_NAME = re.compile(r"[a-z][a-z0-9_]*")
 ORGANIZATION_NAME = re.compile(r"[a-z0-9_]+")
+PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9._-]*")
 _ATOM = r'[^\s@\x00-\x1f\x7f.,:;"()<>\[\]\\]+'
 _QUOTED = r'"[^\s@\x00-\x1f\x7f"\\]+"'
 ADDRESS = re.compile(
@@ -175,6 +176,12 @@ def new_package_name(value: object, repository: str) -> str | None:
 def organization_name(value: object) -> str | None:
     """Return the validation error for an organization name, or None."""
     return _name(value, ORGANIZATION_NAME, 3, RESERVED_PACKAGES | RESERVED_USERNAMES)
+
+
+def project_name(value: str) -> str | None:
+    """Validate the lowercase name of a project."""
+    is_valid = PROJECT_NAME.fullmatch(value) and len(value) <= NAME_LENGTH_MAX
+    return None if is_valid else "use letters, digits, dots, - and _, at most 128"
 
 
 def _name(

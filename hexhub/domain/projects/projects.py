@@ -18,7 +18,7 @@ import msgspec
 
 from cluster import Record, Transaction, View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.core import audit
+from hexhub.domain.core import audit, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.formats.dependencies import lockfile
@@ -36,8 +36,6 @@ from hexhub.schema import (
     ProjectRelease,
 )
 
-PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9._-]*")
-NAME_RULE = "use letters, digits, dots, - and _, at most 128"
 PACKAGE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,127}")
 """Wider than this hub's own rule: hex.pm once allowed capitals."""
 ENTRIES_PER_PACKAGE_MAX = 10
@@ -64,15 +62,8 @@ EXTERNAL_SIZE_MAX = 32 * 1024
 
 def project_name(given: str) -> str:
     """Validate a project name and return it in lowercase. Raises Invalid."""
-    name = given.lower()
-    if not is_project_name(name):
-        raise Invalid({"project": NAME_RULE})
+    validation.check({"project": validation.project_name(name := given.lower())})
     return name
-
-
-def is_project_name(name: str) -> bool:
-    """Whether an upload can name this project."""
-    return bool(PROJECT_NAME.fullmatch(name)) and len(name) <= NAME_LENGTH_MAX
 
 
 def ref_name(given: str | None) -> str:

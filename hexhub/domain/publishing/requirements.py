@@ -9,9 +9,9 @@ from itertools import chain
 import msgspec
 
 from cluster import View
+from hexhub.domain.catalog import resolver
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Malformed
-from hexhub.formats.packages import version
 from hexhub.schema import PUBLIC, Package, Release, Requirement, StagedRelease
 
 
@@ -78,12 +78,12 @@ def find_unsatisfied(view: View, release: Release) -> str | None:
 
 
 def _is_satisfied(view: View, needed: Requirement) -> bool:
-    rows = view.scan(Release, needed.repository, needed.package)
-    staged = view.scan(StagedRelease, needed.repository, needed.package)
+    key = needed.repository, needed.package
+    versions = chain(
+        (each.version for each in view.scan(Release, *key)),
+        (each.version for each in view.scan(StagedRelease, *key)),
+    )
     try:
-        requirement = version.Requirement.parse(needed.requirement)
-        return any(
-            requirement.matches(version.Version.parse(each.version)) for each in chain(rows, staged)
-        )
+        return any(resolver.satisfies(needed.requirement, each) for each in versions)
     except Malformed:  # an imported release's version
         return True

@@ -67,6 +67,7 @@ class VisibleLists:
 
 
 async def summarize(call: Call, package: Package) -> PackageSummary | None:
-    """Return the summary of a package that a lookup has returned."""
+    """Return the summary of a package that a lookup has returned, with today's downloads."""
     await call.hub.search.packages.refresh(call.now.date())
-    return call.hub.search.packages.get(package.repository, package.name)
+    listed = call.hub.search.packages.get(package.repository, package.name)
+    return listed and call.hub.search.packages.with_today([listed], "name")[0]

@@ -64,7 +64,6 @@ async def _badge(call: Call, repository: str, file: str, kind: str) -> StreamRes
     listed = await visible_lists.summarize(call, package)
     if listed is None or name == file:
         raise NotFound
-    (listed,) = call.hub.search.packages.with_today([listed], "name")
     body = svg(*_label_and_value(listed, kind)).encode()
     etag = f'"{hashlib.sha256(body).hexdigest()[:32]}"'
     embeddable = not subscription_urls.needs_session(call, repository)

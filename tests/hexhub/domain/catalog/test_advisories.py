@@ -122,7 +122,7 @@ async def test_an_internal_advisory_links_to_its_packages_tab(hub: TestHub, mara
 
     (signed,) = (await registry_package(hub, "acorn")).advisories
     (listed,) = (await mara.get("/api/packages/acorn")).value["security_advisories"]
-    report = await mara.post("/api/check?fail=none", data=mix_lock({"acorn": "1.0.0"}))
+    report = await mara.post("/api/check", data=mix_lock({"acorn": "1.0.0"}))
 
     assert (signed.html_url, listed["html_url"]) == (tab, tab)
     assert tab in report.body.decode()
