@@ -22,6 +22,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bench.support import nginx
+from hexhub import __version__
 
 HUB = "HUB"
 """Placeholder for the directory of the test hub, which is as large as hex.pm."""
@@ -36,10 +37,9 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("CI stampede", 900, "mirror.stampede"),
     ("Complete mirror", 4800, "mirror.complete"),
     ("Company hub", 900, "mirror.company"),
-    ("First installs from a complete mirror", 1800, "mirror.deps_get --complete"),
     ("Transfers of a complete mirror", 4800, "mirror.transfer"),
     ("Read throughput", 1200, "serving.deployed --seconds 1 --rounds 5"),
-    ("Worker processes", 120, "serving.workers"),
+    ("Read scaling", 1800, "serving.scaling"),
     ("Failover", 600, "replication.failover"),
     ("Publishing", 240, "serving.publish --nodes 1 3 --seconds 4"),
     ("Object backfill", 900, "replication.backfill"),
@@ -53,6 +53,14 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
 )
 """Heading in one of the pages, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
+MEASURED = re.compile(r"^Measured with HexHub .*", re.MULTILINE)
+
+
+def describe_run() -> str:
+    """The line that names the release and the hardware below a section's tables."""
+    model = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
+    processor = " ".join([*model, "cores"])
+    return f"Measured with HexHub {__version__}, on {os.cpu_count()} {processor}."
 
 
 def run(words: list[str], seconds: int) -> tuple[str, bool]:
@@ -77,6 +85,7 @@ def replaced(page: str, heading: str, text: str) -> str:
     section, following, after = rest.partition("\n## ")
     section = TABLE.sub(lambda old: next(tables, ""), section).rstrip("\n") + "\n"
     section += "".join(f"\n{table}" for table in tables)
+    section = MEASURED.sub(describe_run(), section)
     return before + found + re.sub(r"\n{3,}", "\n\n", section) + following + after
 
 

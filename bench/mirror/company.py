@@ -52,12 +52,12 @@ def main() -> None:
         tarballs, entry_s = measure(Path(folder), root)
     ceiling = f"{CONNECTIONS * 60 / FIRST_BYTE_S:.0f}"
     rows = [
-        (f"tarballs per minute, of at most {ceiling}", f"{tarballs}", f"{FILES_PER_MINUTE_MIN}"),
-        (f"seconds for an entry of {LARGE_RELEASES} releases", f"{entry_s:.2f}", f"{ENTRY_S_MAX}"),
+        (f"tarballs per minute, of at most {ceiling}", f"{tarballs}"),
+        (f"seconds for an entry of {LARGE_RELEASES} releases", f"{entry_s:.2f}"),
     ]
-    tables.show(("measurement", "value", "target"), rows)
+    tables.show(("measurement", "value"), rows)
     if tarballs < FILES_PER_MINUTE_MIN or entry_s > ENTRY_S_MAX:
-        sys.exit(1)
+        sys.exit(f"missed: {FILES_PER_MINUTE_MIN} tarballs per minute, or {ENTRY_S_MAX} s")
 
 
 if __name__ == "__main__":

@@ -247,7 +247,7 @@ class Run:
             self._record("slowest page or command: CPU seconds", slowest, 0.3, 2)
         stall_s = max(each.stall_s for each in self.phases.values())
         self._record("longest stall of the event loop, seconds", stall_s, 0.1, 3)
-        tables.show(("measurement", "value", "target", "result"), self.figures)
+        tables.show(("measurement", "value"), (each[:2] for each in self.figures))
         head = ("phase", "seconds", "CPU seconds", "peak heap, MB", "stall, ms", "stall, CPU ms")
         tables.show(head, ((name, *_cells(each)) for name, each in self.phases.items()))
         if self.pages:
@@ -306,8 +306,8 @@ def main() -> None:
         run = Run(stack, folder / "data", stack.enter_context(mock))
         run_phases(run, options.only, options.idle_s)
     run.show()
-    if any(result == "missed" for *_, result in run.figures):
-        sys.exit(1)
+    if missed := [label for label, *_, result in run.figures if result == "missed"]:
+        sys.exit(f"missed: {'; '.join(missed)}")
 
 
 if __name__ == "__main__":

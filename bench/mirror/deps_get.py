@@ -1,6 +1,6 @@
-"""Benchmark the real `mix deps.get` and `rebar3 get-deps`: no mirror, nginx, one node and three.
+"""Benchmark the real `mix deps.get` and `rebar3 get-deps`: no mirror, nginx, and three hubs.
 
-    python -m bench.mirror.deps_get [--delays-ms 100] [--rounds 3] [--only WORDS] [--complete]
+    python -m bench.mirror.deps_get [--delays-ms 100] [--rounds 3] [--only WORDS]
 
 Every run installs a `sample_project` with an empty client cache, as in CI. The upstream is a signed
 mock that delays each response by one round trip, and the first on a connection by two more, for TCP
@@ -9,8 +9,8 @@ run behind the generated HAProxy file. nginx verifies nothing. One caches for an
 the old versions after new releases. The other revalidates entries after two minutes, like the hub.
 At least 130 s pass before the cached install, and between the new releases and their install.
 
-`--complete` measures only first installs, from complete mirrors whose clocks advanced by a day after
-the fill. The upstream then lists only the projects' packages.
+The complete mirror is one node whose clock advanced by a day after the fill. Its upstream lists only
+the projects' packages. The second table has its first installs, beside those of a warm nginx.
 
 Needs nginx and haproxy. Prefers the current clients that `scripts/test.sh --gate` installs, in
 PROGRAMS_DIR or .venv/programs, to those on PATH. It takes about 20 minutes.
@@ -29,14 +29,15 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 from statistics import median
 
 from bench.mirror import complete, repeated_requests
+from bench.mirror.cached_installs import cpu_us
 from bench.mirror.installs import PAUSE_S, Deployment
 from bench.mirror.sample_project import Project, upstream_files
 from bench.support import nginx, phase_monitor, tables
@@ -55,8 +56,18 @@ REPLICATION_S = 0.3
 CLOCK_STEPS = (timedelta(days=1), *[timedelta(minutes=5)] * 3)
 """A hub revalidates one batch of due entries per step. The last leaves none of them fresh."""
 
-Times = dict[str, dict[str, list[float]]]
-"""The seconds of each round, by row and server."""
+HOURLY, COMPLETE = "nginx, 1 hour", "complete mirror"
+
+
+@dataclass(frozen=True)
+class Install:
+    seconds: float
+    upstream_requests: int
+    hub_cpu_s: float
+
+
+Times = dict[str, dict[str, list[Install]]]
+"""The install of each round, by row and server."""
 
 
 @dataclass(frozen=True)
@@ -134,46 +145,51 @@ def start_nginx(
     return stack.enter_context(nginx.serving(folder, locations, http)).url
 
 
-def start_servers(
-    stack: ExitStack,
-    folder: Path,
-    files: Mapping[str, bytes],
-    public_key: str,
-    settings: Mapping[str, str],
-) -> list[Server]:
-    """Start the upstream, which is the first server, and its mirrors."""
+def start_hub(
+    stack: ExitStack, folder: Path, count: int, origin: Server, label: str, **settings: str
+) -> Server:
+    """Start a hub that mirrors `origin`."""
+    folder.mkdir()
+    (folder / "upstream.pem").write_text(origin.public_key)
+    settings["UPSTREAM_PUBLIC_KEY_FILE"] = str(folder / "upstream.pem")
+    hub = Deployment(folder, count, origin.upstream, {}, settings)
+    key = repeated_requests.start(stack, hub).nodes[0].get("/repo/public_key").decode()
+    return Server(label, f"{hub.url}/repo", key, origin.upstream, hub=hub)
+
+
+def start_upstream(stack: ExitStack, files: Mapping[str, bytes], public_key: str) -> Server:
+    """Start a mock upstream."""
     upstream = stack.enter_context(generated_upstream.serving_files(files, handshakes=True))
-    hourly, fresh = (start_nginx(stack, folder / each, upstream, each) for each in ("1h", "2m"))
-    servers = [
-        Server("no mirror", upstream.url, public_key, upstream),
-        Server("nginx, 1 hour", hourly, public_key, upstream, sees_releases=False),
-        Server("nginx, 2 minutes", fresh, public_key, upstream),
+    return Server("no mirror", upstream.url, public_key, upstream)
+
+
+def start_mirrors(stack: ExitStack, folder: Path, origin: Server) -> list[Server]:
+    """Start the mirrors that begin with an empty cache."""
+    hourly, fresh = (
+        start_nginx(stack, folder / each, origin.upstream, each) for each in ("1h", "2m")
+    )
+    return [
+        replace(origin, label=HOURLY, url=hourly, sees_releases=False),
+        replace(origin, label="nginx, 2 minutes", url=fresh),
+        start_hub(stack, folder / "1", 1, origin, "one node"),
+        start_hub(stack, folder / "3", 3, origin, "three nodes"),
     ]
-    (folder / "upstream.pem").write_text(public_key)
-    settings = {**settings, "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
-    for count, label in ((1, "one node"), (3, "three nodes")):
-        hub = Deployment(folder / str(count), count, upstream, files, settings)
-        key = repeated_requests.start(stack, hub).nodes[0].get("/repo/public_key").decode()
-        servers.append(Server(label, f"{hub.url}/repo", key, upstream, hub=hub))
-    return servers
 
 
-def fill_and_age(hubs: Sequence[Deployment], clock: SharedClock) -> None:
-    """Complete the mirrors, and let a day pass. They then send the revalidations that are due."""
-    for hub in hubs:
-        hub.nodes[0].run("mirror", "complete", "on")
-    members = [node for hub in hubs for node in hub.nodes]
-    for node in members:
-        if (status := complete.wait_until_complete(node))["failed"] > 1:  # Hex's own archive
-            sys.exit(f"the mirror lacks files: {status['summary']}")
-    for hub in hubs:
-        hub.nodes[0].run("cluster", "status", "--wait")
+def start_complete_mirror(stack: ExitStack, folder: Path, origin: Server) -> Server:
+    """Fill a mirror, and let a day pass. It then sends the revalidations that are due."""
+    clock = SharedClock(folder / "clock")
+    server = start_hub(stack, folder / "complete", 1, origin, COMPLETE, **clock.settings)
+    assert server.hub
+    (node,) = server.hub.nodes
+    node.run("mirror", "complete", "on")
+    if (status := complete.wait_until_complete(node))["failed"] > 1:  # Hex's own archive
+        sys.exit(f"the mirror lacks files: {status['summary']}")
     for step in CLOCK_STEPS:
         as_of = SYSTEM_CLOCK.now() + clock.advance(step)
-        for node in members:
-            complete.wait_until_complete(node, as_of=as_of - timedelta(minutes=1))
-        for node in members:
-            phase_monitor.wait_until_idle(node, 1)
+        complete.wait_until_complete(node, as_of=as_of - timedelta(minutes=1))
+        phase_monitor.wait_until_idle(node, 1)
+    return server
 
 
 def label_of(client: str, locked: bool, delay_ms: int) -> str:
@@ -198,28 +214,44 @@ def measure(
             server.upstream.configure(delay_s=delay_ms / 1000)
             server.upstream.disconnect()
             current = updates[project] if updates and server.sees_releases else project
-            before = server.upstream.count_requests()
-            row[server.label].append(seconds := install(current, server))
-            requests = server.upstream.count_requests() - before
-            print(f"{server.label}: {seconds:.1f} s, {requests} upstream requests", file=sys.stderr)
+            nodes = server.hub.nodes if server.hub else []
+            requests, used_us = server.upstream.count_requests(), cpu_us(nodes)
+            seconds = install(current, server)
+            requests = server.upstream.count_requests() - requests
+            row[server.label].append(Install(seconds, requests, (cpu_us(nodes) - used_us) / 1e6))
+            print(f"{state}, {server.label}: {row[server.label][-1]}", file=sys.stderr)
             time.sleep(REPLICATION_S)
         due[project] = time.monotonic() + pause_s
     return rows
 
 
-def show(times: Times, servers: Sequence[Server], baseline: Server | None = None) -> None:
-    """Print the medians. A hub's cell also has the median of its ratios to a `baseline`."""
+def show(times: Times, servers: Sequence[Server]) -> None:
+    """Print the medians, and then the details of the complete mirror's first installs."""
 
-    def cell(row: Mapping[str, list[float]], server: Server) -> str:
-        text = f"{median(row[server.label]):.1f}"
-        if baseline is None or server.hub is None:
-            return text
-        pairs = zip(row[server.label], row[baseline.label], strict=True)
-        return f"{text} ({median(own / other for own, other in pairs):.2f})"
+    def seconds(installs: Sequence[Install]) -> float:
+        return median(each.seconds for each in installs)
 
-    head = ("seconds (times nginx)" if baseline else "seconds", *(each.label for each in servers))
-    rows = ((label, *(cell(row, each) for each in servers)) for label, row in times.items())
-    tables.show(head, rows)
+    rows = (
+        (label, *(f"{seconds(row[each.label]):.1f}" for each in servers))
+        for label, row in times.items()
+    )
+    tables.show(("seconds", *(each.label for each in servers)), rows)
+    details = []
+    for case in (each.removeprefix(FIRST) for each in times if each.startswith(FIRST)):
+        first, cached = times[FIRST + case][COMPLETE], times[CACHED + case]
+        details.append(
+            (
+                case.removeprefix(": "),
+                f"{seconds(first) / seconds(cached[HOURLY]):.2f}",
+                f"{median(each.upstream_requests for each in first):.0f}",
+                *(
+                    f"{median(one.hub_cpu_s for one in each):.2f}"
+                    for each in (first, cached[COMPLETE])
+                ),
+            )
+        )
+    head = ("times a warm nginx", "upstream requests", "node's CPU seconds", "the same, repeated")
+    tables.show(("first install from a complete mirror", *head), details)
 
 
 def main() -> None:
@@ -228,47 +260,45 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--pause-s", type=int, default=PAUSE_S)
     parser.add_argument("--only", default="", help='cases that contain this, such as "mix, lock"')
-    parser.add_argument("--complete", action="store_true")
     options = parser.parse_args()
     select_clients()
     key = signing_key.generate()
     kinds = itertools.product(range(options.rounds), COMMANDS, (True, False), options.delays_ms)
     cases = [
-        (Project(f"app{number}", client, key, locked=locked, complete=options.complete), delay_ms)
+        (Project(f"app{number}", client, key, locked=locked, complete=True), delay_ms)
         for number, (_, client, locked, delay_ms) in enumerate(kinds)
         if options.only in label_of(client, locked, delay_ms)
     ]
     if not cases:
         parser.error("no case matches --only")
     projects = [project for project, _ in cases]
-    warm_mix = Project("warmmix", "mix", key, locked=True)
-    warm_rebar3 = Project("warmrebar3", "rebar3", key, locked=True, complete=options.complete)
-    warm_ups = [warm_mix, warm_rebar3]
-    if options.complete:  # no mirror serves the first warm-up, so the fill can omit it
-        files = upstream_files([warm_rebar3, *projects], key, others=0) | warm_mix.files
-    else:
-        files = upstream_files([*warm_ups, *projects], key)
+    warm_mix, warm_rebar3 = (
+        Project(f"warm{client}", client, key, locked=True, complete=True) for client in COMMANDS
+    )
+
+    def files_of(current: Iterable[Project]) -> tuple[dict[str, bytes], dict[str, bytes]]:
+        """The files of the large upstream, and of the complete mirror's."""
+        listed = [warm_rebar3, *current]
+        return upstream_files([warm_mix, *listed], key), upstream_files(listed, key, others=0)
+
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
-        clock = SharedClock(folder / "clock") if options.complete else None
-        public_key = signing_key.public_key_pem(key).decode()
-        servers = start_servers(stack, folder, files, public_key, clock.settings if clock else {})
-        if clock:
-            fill_and_age([each.hub for each in servers if each.hub], clock)
-        for project in warm_ups:  # loads the clients into the page cache
-            install(project, servers[0])
+        public_key, files = signing_key.public_key_pem(key).decode(), files_of(projects)
+        origin, small = (start_upstream(stack, each, public_key) for each in files)
+        filled = start_complete_mirror(stack, folder, small)
+        servers = [origin, *start_mirrors(stack, folder, origin), filled]
+        for project in (warm_mix, warm_rebar3):  # loads the clients into the page cache
+            install(project, origin)
         for server in servers:
             asyncio.run(repeated_requests.download(server.url, warm_rebar3))
         due: dict[Project, float] = {}
-        if options.complete:
-            servers = [each for each in servers if each.sees_releases]  # one empty nginx suffices
-            show(measure(FIRST, cases, servers, due, 0), servers, baseline=servers[1])
-            return
         times = measure(FIRST, cases, servers, due, options.pause_s)
         times |= measure(CACHED, cases, servers, due, options.pause_s)
         updates = {project: project.updated() for project in projects}
-        later = upstream_files([*warm_ups, *updates.values()], key)
-        servers[0].upstream.add_files(dict(later.items() - files.items()))
+        for server, old, new in zip(
+            (origin, small), files, files_of(updates.values()), strict=True
+        ):
+            server.upstream.add_files(dict(new.items() - old.items()))
         time.sleep(options.pause_s)
         times |= measure(UPDATED, cases, servers, due, options.pause_s, updates)
     show(times, servers)

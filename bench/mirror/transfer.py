@@ -114,9 +114,9 @@ def main() -> None:
         if not (size := folder / "packages.json").exists():
             size.write_text(json.dumps(options.packages))
         figures = measure(stack, folder, scratch, json.loads(size.read_text()), options.releases)
-    tables.show(("measurement", "value", "target", "result"), figures.rows)
-    if any(result == "missed" for *_, result in figures.rows):
-        sys.exit(1)
+    tables.show(("measurement", "value"), (each[:2] for each in figures.rows))
+    if missed := [label for label, *_, result in figures.rows if result == "missed"]:
+        sys.exit(f"missed: {'; '.join(missed)}")
 
 
 if __name__ == "__main__":

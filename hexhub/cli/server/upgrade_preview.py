@@ -40,7 +40,7 @@ from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.client import check_extra
 from hexhub.storage.s3.storage import S3Storage
 
-PAGE = "reference/upgrade-notes.md"
+PAGES = ("reference/upgrade-notes.md", "archive/upgrade-notes.md")
 SHOWN_MAX = 50
 FULL_ARCHIVES_SCHEMA = 11
 MEMBER_NOTE = "rules and releases that this member had not replicated were not checked"
@@ -151,13 +151,20 @@ async def _evaluate_rules(config: Config, view: View) -> Preview:
 
 def notes_after(installed: str) -> Iterator[tuple[str, str]]:
     """Read the section of every later release from the manual, without links or emphasis."""
-    page = (resources.files("hexhub") / "manual_pages" / PAGE).read_text("utf-8")
-    page = re.sub(r"\[([^][]+)\]\([^()]+\)", r"\1", page).replace("**", "")
-    for section in page.split("\n## "):
-        heading, _, text = section.partition("\n")
-        release = heading.removeprefix("Upgrade to ")
-        if release != heading and release_order(release) > release_order(installed):
-            yield release, text.strip()
+    for _, release, text in _read_sections():
+        if release_order(release) > release_order(installed):
+            yield release, text
+
+
+def _read_sections() -> Iterator[tuple[str, str, str]]:
+    """Yield the page, the version and the text of each release's notes."""
+    for name in PAGES:
+        page = (resources.files("hexhub") / "manual_pages" / name).read_text("utf-8")
+        page = re.sub(r"\[([^][]+)\]\([^()]+\)", r"\1", page).replace("**", "")
+        for section in page.split("\n## "):
+            heading, _, text = section.partition("\n")
+            if (release := heading.removeprefix("Upgrade to ")) != heading:
+                yield name, release, text.strip()
 
 
 def actions_after(installed: str) -> Iterator[RequiredAction]:
@@ -218,10 +225,11 @@ def _table(releases: list[CachedRelease]) -> Iterator[str]:
 
 def _describe_notes(release: str, text: str) -> Iterator[str]:
     wrap = partial(textwrap.wrap, width=100, break_on_hyphens=False, break_long_words=False)
+    page = next(name for name, each, _ in _read_sections() if each == release)
     if release == __version__:
-        yield f"\nactions for {release}, from docs/{PAGE}:"
+        yield f"\nactions for {release}, from docs/{page}:"
     else:
-        yield f"\nif you upgrade from before {release}, also complete its actions in docs/{PAGE}:"
+        yield f"\nif you upgrade from before {release}, also complete its actions in docs/{page}:"
     for block in text.split("\n\n"):
         yield ""
         if not block.startswith("|"):

@@ -33,7 +33,7 @@ def test_a_publish_is_shown_live(page: Page, hub: Filled) -> None:
 
 
 def test_a_link_to_a_manual_section_opens_it(page: Page) -> None:
-    page.goto("/help/manual/reference/upgrade-notes#upgrade-to-070")
+    page.goto("/help/manual/archive/upgrade-notes#upgrade-to-070")
     expect(page.locator("h2:target")).to_have_text("Upgrade to 0.7.0")
 
 

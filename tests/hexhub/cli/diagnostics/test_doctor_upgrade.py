@@ -20,7 +20,7 @@ from tests.hexhub.packages import package
 
 pytestmark = pytest.mark.subject("upgrade")
 
-PAGE = Path(__file__).parents[4] / "docs/reference/upgrade-notes.md"
+PAGES = sorted((Path(__file__).parents[4] / "docs").glob("*/upgrade-notes.md"))
 
 
 @pytest.fixture
@@ -213,7 +213,7 @@ def test_a_node_without_the_current_data_reports_no_success(inactive):
 
 
 def test_the_upgrade_page_marks_each_action_under_its_release():
-    sections = PAGE.read_text().split("\n## Upgrade ")
+    sections = "".join(each.read_text() for each in PAGES).split("\n## Upgrade ")
     for name, action in upgrade.ACTIONS.items():
         if name != "mixed_versions":  # this is the procedure itself
             (text,) = [each for each in sections if action.release in each.partition("\n")[0]]

@@ -23,6 +23,8 @@ __all__ = ["QUERY_MAX", "Hit", "search"]
 QUERY_MAX = 2000
 """Long enough for a pasted client error. Further characters are ignored."""
 PENDING_MAX = 32
+UNLISTED = ("contributing/", "archive/")
+"""Links reach these pages, but the contents and the search are for today's users."""
 
 # The index allows one thread at a time. With its own, queued searches do not delay manual pages.
 _thread = ThreadPoolExecutor(1, thread_name_prefix="manual-search")
@@ -60,6 +62,8 @@ def split_pages(pages: dict[str, manual.Page], topics: Container[str]) -> dict[s
     """
     parts: dict[str, list[Item]] = defaultdict(list)
     for name, page in pages.items():
+        if name.startswith(UNLISTED):
+            continue
         part, main_headings = name, dict(page.contents)
         for section in page.sections:
             anchor = section.ref.partition("#")[2]

@@ -21,7 +21,6 @@ NOT_A_MESSAGE = re.compile(
 """Matches commands, requests and configuration."""
 PLACEHOLDER = re.compile(r"\b(?:acme|my_package|NAME|mix\.exs)\b|\d{1,9}\.[\d.]{1,20}")
 """Matches the parts of a message that do not distinguish it."""
-CONTRIBUTOR_PAGES = "contributing/"
 WORDS_MIN = 2
 SHARE_MIN = 0.5
 """The query must contain this share of a message's keywords, weighted by their rarity."""
@@ -43,9 +42,7 @@ class Messages:
 
         self._index = index
         self._messages: list[tuple[int, dict[str, float], int]] = []
-        for number, (page, section) in enumerate(index.sections):
-            if page.startswith(CONTRIBUTOR_PAGES):
-                continue
+        for number, (_, section) in enumerate(index.sections):
             for span in code_spans.get(section.ref, ()):
                 if " " not in span or NOT_A_MESSAGE.search(span) or definitions.is_command(span):
                     continue

@@ -11,7 +11,7 @@ from hexhub.services.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
 from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches
-from hexhub.sites.web.guides.manual_search.messages import CONTRIBUTOR_PAGES, Messages
+from hexhub.sites.web.guides.manual_search.messages import Messages
 from hexhub.sites.web.guides.manual_search.query import VERSION, QueryParser, Term
 from hexhub.sites.web.guides.manual_search.topics import TopicScorer
 from hexhub.sites.web.guides.manual_search.vocabulary import Vocabulary
@@ -168,13 +168,9 @@ def _weigh_sections(sections: Sequence[tuple[str, Item]]) -> list[float]:
 def _find_background(sections: Sequence[tuple[str, Item]]) -> dict[int, str]:
     """Return the sections that rank last, each with the version that exempts it in a query.
 
-    These are the contributor pages, and the upgrade steps of every release but the newest.
+    These are the upgrade steps of every release but the newest.
     """
-    found = {
-        number: ""
-        for number, (page, _) in enumerate(sections)
-        if page.startswith(CONTRIBUTOR_PAGES)
-    }
+    found: dict[int, str] = {}
     releases = {
         number: version[1]
         for number, (page, section) in enumerate(sections)

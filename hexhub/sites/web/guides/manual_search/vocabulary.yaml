@@ -390,7 +390,6 @@ topics:
     exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
     pin versions, unblock, firewall for packages, compromised package, bad version, new packages
   reference/performance: throughput, memory, CPU, slow, capacity, how many requests, scale, sizing
-  contributing/benchmarks: load test, measurement method, requests per second
   reference/events: webhook payload, event types
   organizations#roles-and-permissions-rbac: >-
     access control, who can publish, restrict access, admin, administrator, maintainer,
@@ -577,4 +576,3 @@ page_weights:
   reference: 0.8
   reference/cli: 0.55
   reference/upgrade-notes: 1  # its sections already have a lower weight
-  contributing: 0.6

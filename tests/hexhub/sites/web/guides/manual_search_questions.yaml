@@ -32,7 +32,7 @@
 "yubikey passkey login": [accounts, reference/limitations]
 "deploy token expiry": [api-keys]
 "why are the docs for my package not showing up": [developers, hosted-docs]
-"REST API reference": [reference/admin-api, reference/api, contributing/protocol/api]
+"REST API reference": [reference/admin-api, reference/api]
 "How do I reach hex.pm through our corporate proxy?": [operations/reverse-proxy]
 "Received HTTP code 407 from proxy after CONNECT": [operations/reverse-proxy]
 "how do I stop random people from signing up": [accounts]

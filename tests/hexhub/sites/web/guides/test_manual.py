@@ -36,7 +36,7 @@ async def test_linked_pages_and_downloads_are_served(hub):
     } <= seen
     names = {file.relative_to(manual.DIRECTORY) for file in manual.DIRECTORY.rglob("*.md")}
     unlinked = {f"/help/manual/{name.with_suffix('')}" for name in names} - seen
-    assert unlinked <= {"/help/manual/README"}
+    assert {each for each in unlinked if "/contributing/" not in each} <= {"/help/manual/README"}
     for name in ("..%2Fhex-api.yaml", "missing", "operations", "..%2FSECURITY"):
         assert (await browser.get(f"/help/manual/{name}")).status in (400, 404)
 
@@ -64,7 +64,7 @@ def test_guides_are_short():
         name: len(file.read_text("utf-8").split())
         for file in manual.DIRECTORY.rglob("*.md")
         if not (name := file.relative_to(manual.DIRECTORY).as_posix()).startswith(
-            ("reference/", "contributing/")
+            ("reference/", "contributing/", "archive/")
         )
     }
     assert {name: size for name, size in sizes.items() if size > 1550} == {}

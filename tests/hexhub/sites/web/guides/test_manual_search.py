@@ -146,14 +146,15 @@ async def test_part_of_an_error_message_finds_its_section(query, section):
 
 
 async def page_names():
-    return set(await manual.run(manual.pages))
+    pages = await manual.run(manual.pages)
+    return {name for name in pages if not name.startswith(manual_search.UNLISTED)}
 
 
 async def test_vocabulary_names_only_existing_pages():
     content = vocabulary.load()
     parts = manual_search.split_pages(await manual.run(manual.pages), content.topics)
     assert content.topics.keys() - parts.keys() == set()
-    assert content.page_weights.keys() - parts.keys() == {"reference", "contributing"}
+    assert content.page_weights.keys() - parts.keys() == {"reference"}
 
 
 def test_vocabulary_has_only_terms_that_can_match():
@@ -215,7 +216,6 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
 @pytest.mark.parametrize(
     ("page", "heading", "query", "is_last"),
     [
-        ("contributing/benchmarks", "Quota", "quota", True),
         ("reference/upgrade-notes", "Upgrade to 0.4.0", "quota", True),
         ("reference/upgrade-notes", "Align settings", "quota", True),
         ("reference/upgrade-notes", "Upgrade to 0.3.0", "quota", True),
@@ -224,7 +224,7 @@ def test_release_notes_rank_below_a_page_with_the_same_text():
         ("reference/upgrade-notes", "Dry run", "quota", False),
     ],
 )
-def test_old_upgrade_steps_and_contributor_pages_rank_last(page, heading, query, is_last):
+def test_old_upgrade_steps_rank_last(page, heading, query, is_last):
     """The page matches better than the guide, so only its kind can put it last."""
     notes = ["Upgrade to 0.5.0", "Upgrade to 0.4.0", "Align settings", "Upgrade to 0.3.0"]
     titles = [*notes, "Dry run"] if heading in [*notes, "Dry run"] else [heading]
@@ -239,10 +239,18 @@ def test_old_upgrade_steps_and_contributor_pages_rank_last(page, heading, query,
     assert [hit.ref for hit in hits] == (["disk", page] if is_last else [page, "disk"])
 
 
-async def test_contributor_pages_are_found_after_the_guides():
-    pages = [page_of(hit) for hit in await manual_search.search("tarball checksum")]
-    assert "contributing/protocol/tarball" in pages
-    assert pages == sorted(pages, key=lambda page: page.startswith("contributing/"))
+async def test_contributor_pages_and_archived_notes_are_neither_listed_nor_found():
+    contents = "".join((await manual.page(manual.INDEX_PAGE)).parts)
+    assert not any(each in contents for each in manual_search.UNLISTED)
+    for query in ("tarball checksum", "benchmarks", "upgrade 0.3.0"):
+        pages = [page_of(hit) for hit in await manual_search.search(query)]
+        assert pages
+        assert not any(page.startswith(manual_search.UNLISTED) for page in pages)
+
+
+async def test_retiring_a_release_finds_its_section_first():
+    hit, *_ = await manual_search.search("retire a release")
+    assert hit.ref == "/help/manual/publishing#retire-or-deprecate-a-release"
 
 
 async def test_the_size_of_the_complete_mirror_is_found():
@@ -253,9 +261,9 @@ async def test_the_size_of_the_complete_mirror_is_found():
 
 
 async def test_a_release_finds_the_upgrade_guide_and_then_its_notes():
-    guide, notes, *_ = await manual_search.search("upgrade 0.3.0")
+    guide, notes, *_ = await manual_search.search("upgrade 0.11.0")
     assert page_of(guide) == "operations/upgrade"
-    assert notes.ref == "/help/manual/reference/upgrade-notes#upgrade-to-030"
+    assert notes.ref == "/help/manual/reference/upgrade-notes#upgrade-to-0110"
 
 
 async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
