@@ -178,17 +178,16 @@ def table(rows: Sequence[Row], small: Mapping[str, Result], large: Mapping[str, 
             return "fails"
         return f"{result.cpu_s * 1000:,.0f} / {result.stall_s * 1000:,.0f}"
 
-    lines = ["| Operation | 1x | 10x | Ratio | Limit | Result |", "|---|---|---|---|---|---|"]
+    lines = ["| Operation | 1x | 10x | Ratio |", "|---|---|---|---|"]
     for subject in SUBJECTS:
         if of_subject := [row for row in rows if row.subject == subject]:
-            lines.append(f"| **{subject}** | | | | | |")
+            lines.append(f"| **{subject}** | | | |")
         for row in of_subject:
             first, second = small[row.title], large[row.title]
             ratio = ""
             if isinstance(first, Cost) and isinstance(second, Cost) and first.cpu_s:
                 ratio = f"{second.cpu_s / first.cpu_s:.1f}"
-            result = ", ".join(problems(row, first, second)) or "ok"
-            cells = (row.name, cell(first), cell(second), ratio, str(row.limit), result)
+            cells = (row.name, cell(first), cell(second), ratio)
             lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
 
@@ -222,8 +221,9 @@ def main() -> None:
     )
     print("Node CPU time / longest event loop stall, in milliseconds of CPU time.\n")
     print(table(rows, small, large))
-    if any(problems(row, small[row.title], large[row.title]) for row in rows):
-        sys.exit(1)
+    found = {row.title: problems(row, small[row.title], large[row.title]) for row in rows}
+    if failed := [f"{title}: {', '.join(each)}" for title, each in found.items() if each]:
+        sys.exit("\n".join(failed))
 
 
 if __name__ == "__main__":
