@@ -107,6 +107,7 @@ class Deployment:
         self.missed: list[str] = []
         self.nodes: list[BenchNode] = []
         self.url = ""
+        self.program: Sequence[str] = nodes.SERVE
         self._folder = folder
         self._files = files
         self._delay_s = upstream.configure()["delay_s"]
@@ -119,7 +120,9 @@ class Deployment:
     def start(self) -> None:
         """Start the nodes on their data directories, and the load balancer."""
         self.nodes = [
-            self._stack.enter_context(nodes.node(self._folder / f"n{number}", **settings))
+            self._stack.enter_context(
+                nodes.node(self._folder / f"n{number}", self.program, **settings)
+            )
             for number, settings in enumerate(self._settings)
         ]
         for node in self.nodes:

@@ -19,7 +19,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import mean
 
@@ -37,6 +37,8 @@ KEYS = 4
 CONNECTIONS_PER_PROCESS = 32
 """Those of one Hex 2.6 client. The load grows with the servers, as a company's builds would."""
 ROUNDS = 3
+SETTLE_S = 6
+"""Download counts are written every five seconds."""
 NGINX_SHARE = 0.4
 """Of a member's share. Nine nginx workers with equal shares would exceed what HAProxy can relay."""
 
@@ -47,10 +49,13 @@ class Run:
 
     rate: float
     cores: list[float]
+    idle: float = 0
+    """The share of a core that all of them use without clients."""
 
     @property
     def us_per_read(self) -> float:
-        return sum(self.cores) / self.rate * 1e6
+        """The CPU time of a read, beyond that of the idle servers."""
+        return (sum(self.cores) - self.idle) / self.rate * 1e6
 
 
 @dataclass(frozen=True)
@@ -88,9 +93,11 @@ class Site:
         """Return the median round, after one without a limit that fills the caches."""
         with self.proxy(servers) as url:
             self.load(url, processes, servers)
+            time.sleep(SETTLE_S)
+            idle = sum(idle_cores(servers, self.seconds))
             with cpu_shares.limited(servers, share):
                 runs = [self.load(url, processes, servers) for _ in range(ROUNDS)]
-        return sorted(runs, key=lambda each: each.rate)[ROUNDS // 2]
+        return replace(sorted(runs, key=lambda each: each.rate)[ROUNDS // 2], idle=idle)
 
 
 def requests_of(projects: Sequence[Project], keys: Sequence[str]) -> list[wrk.Request]:
@@ -145,7 +152,7 @@ def shared_cost(site: Site) -> tuple[object, ...]:
     with site.proxy(others) as url:
         site.load(url, len(others), [])
         busy = [site.load(url, len(others), [leader, follower]) for _ in range(ROUNDS)]
-    time.sleep(site.seconds)  # for the last counters
+    time.sleep(SETTLE_S)
     idle, rate = idle_cores([leader, follower], site.seconds), mean(each.rate for each in busy)
     used = [mean(each.cores[at] for each in busy) for at in range(2)]
     shares = (f"{each:.1%}" for pair in zip(idle, used, strict=True) for each in pair)
@@ -173,9 +180,15 @@ def show(title: str, runs: Mapping[int, Run], controls: Mapping[int, Run] | None
     def linear(found: Mapping[int, Run], count: int) -> str:
         return f"{found[count].rate / count / (found[min(found)].rate / min(found)):.0%}"
 
-    head = [title, "reads per second", "of linear", "CPU µs per read"]
+    head = [title, "reads per second", "of linear", "idle, % of a core each", "CPU µs per read"]
     rows = [
-        [count, f"{run.rate:,.0f}", linear(runs, count), f"{run.us_per_read:.0f}"]
+        [
+            count,
+            f"{run.rate:,.0f}",
+            linear(runs, count),
+            f"{100 * run.idle / count:.1f}",
+            f"{run.us_per_read:.0f}",
+        ]
         + ([f"{controls[count].rate:,.0f}", linear(controls, count)] if controls else [])
         for count, run in runs.items()
     ]
@@ -203,10 +216,12 @@ def main() -> None:
                 "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem"),
                 "BEHIND_PROXY": "127.0.0.1",
                 "HEXHUB_ANONYMOUS_READ": "false",
+                "HEXHUB_UPSTREAM_READ_AHEAD": "0",  # a new hub would still be reading ahead
                 "HEXHUB_RATE_LIMITS": "ip=1000000 user=1000000",
             }
             upstream = stack.enter_context(generated_upstream.serving_files(files))
             hub = Deployment(folder, count, upstream, files, settings)
+            hub.program = ("bench.support.undisturbed", "serve")
             stack.callback(hub.stop)
             hub.start()
             hub.nodes[0].run("rules", "advisory", "high")
