@@ -12,7 +12,7 @@ from hexhub.formats.crypto import one_time_password, sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import TwoFactor, User
-from hexhub.services.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER
+from hexhub.services.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER, Limit
 
 PURPOSE = "second factor"
 """The encryption context of stored TOTP secrets."""
@@ -99,15 +99,25 @@ def matches(call: Call, factor: TwoFactor, code: str) -> bool:
 
 def verify_code(call: Call, factor: TwoFactor, code: str) -> int | None:
     """Return the TOTP time step of a valid code, or None. Raises TooManyRequests."""
-    attempts, now = call.hub.auth.attempts, call.now
-    guessers = ((OTP_OF_USER, factor.username), (OTP_OF_IP, call.ip))
-    if any(attempts.is_exhausted(limit, who, now) for limit, who in guessers):
-        raise TooManyRequests(two_factor.TOO_MANY)
-    step = one_time_password.matching_step(decrypt_secret(call.hub, factor), code.strip(), now)
+    guessers, digits = _require_attempts_left(call, factor), "".join(code.split())
+    step = one_time_password.matching_step(decrypt_secret(call.hub, factor), digits, call.now)
     if step is None:
         for limit, who in guessers:
-            attempts.record_failure(limit, who, now)
+            call.hub.auth.attempts.record_failure(limit, who, call.now)
     return step
+
+
+def is_recovery_code(call: Call, factor: TwoFactor, typed: str) -> bool:
+    """Whether this is an unused recovery code. Otherwise, `verify_code` must count the attempt."""
+    _require_attempts_left(call, factor)
+    return recovery_hash(call.hub, typed) in factor.recovery_hashes
+
+
+def _require_attempts_left(call: Call, factor: TwoFactor) -> tuple[tuple[Limit, str], ...]:
+    guessers = ((OTP_OF_USER, factor.username), (OTP_OF_IP, call.ip))
+    if any(call.hub.auth.attempts.is_exhausted(limit, who, call.now) for limit, who in guessers):
+        raise TooManyRequests(two_factor.TOO_MANY)
+    return guessers
 
 
 def recovery_hash(hub: Hub, typed: str) -> str:

@@ -11,7 +11,7 @@ from functools import cache, partial
 
 import structlog
 
-from cluster import ClusterError, Node, NodeSettings, Store
+from cluster import ClusterError, Node, NodeSettings, Store, Transaction
 from cluster.discovery import Discovery
 from hexhub import __version__
 from hexhub.actions.hub_config import hub_config
@@ -26,7 +26,7 @@ from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
-from hexhub.domain.auth import revocations
+from hexhub.domain.auth import form_submissions, revocations
 from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import audit, settings
 from hexhub.domain.core.audit import OPERATOR
@@ -371,7 +371,7 @@ async def _open_tables(
     node.store.around = tracing.span
     node.store.on_proposal = lambda name, size: disk_failures.record_write()
     node.store.revocation_rules = revocations.RULES
-    node.store.check_writes = partial(secret_rotation.reject_stale_values, root)
+    node.store.check_writes = partial(_check_writes, root)
     node.store.on_revoked = partial(stale_permissions.record_revocation, node)
     if not _has_tables(node.store):
         await wait(node)
@@ -425,6 +425,11 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
         await hub.store.transact(public_packages.put, audit.OPERATOR, ALLOW, hub.now())
     if hub.node.leading:
         await hub_config.resume(hub, at_start=True)
+
+
+def _check_writes(root: bytes, tx: Transaction) -> None:
+    secret_rotation.reject_stale_values(root, tx)
+    form_submissions.spend(tx)
 
 
 async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -> Node:

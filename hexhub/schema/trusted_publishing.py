@@ -100,7 +100,9 @@ class CiLogin(Record, kw_only=True):
 
 @schema.table("spent_tokens", key=("id",))
 class SpentToken(Record, kw_only=True):
-    """A CI token that was already exchanged, stored until it expires to prevent replay."""
+    """A used CI token, logout token or form submission, stored to prevent replay."""
 
     id: str
+    node: str = ""
+    """The member that has the response to a form."""
     expires_at: datetime

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from datetime import datetime
+from itertools import islice
 
-from cluster import Transaction
+from cluster import Transaction, View
 from hexhub.domain.accounts import offboarding, sessions, users
 from hexhub.domain.core import audit, audit_params, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.suspension_state import ADMINISTRATOR
 from hexhub.errors import Invalid
-from hexhub.schema import Link, User
+from hexhub.schema import AuditRecord, Link, User
+
+RECORDS_READ = 100
 
 
 def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
@@ -21,6 +24,14 @@ def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     if users.is_last_administrator(tx, user):
         raise Invalid({"username": users.LAST_ADMINISTRATOR.format("suspend")})
     return add(tx, origin, user.username, ADMINISTRATOR, now)
+
+
+def was_disabled(view: View, username: str) -> bool:
+    """Whether an inactive account was disabled rather than suspended. Only the audit log differs."""
+    for record in islice(view.find(AuditRecord, "user", username, reverse=True), RECORDS_READ):
+        if record.action == "user.suspend" or record.params.get("disabled"):
+            return record.action == "user.update"
+    return False
 
 
 def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:

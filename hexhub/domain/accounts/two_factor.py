@@ -107,7 +107,9 @@ def _notify(tx: Transaction, username: str, template: str, now: datetime) -> Non
     mail_queue.queue_for_users(tx, [username], template, {"username": username}, now)
 
 
-def use_recovery_code(tx: Transaction, username: str, code_hash: str) -> bool:
+def use_recovery_code(
+    tx: Transaction, origin: Origin, username: str, code_hash: str, now: datetime
+) -> bool:
     """Consume a recovery code. Returns False if it is unknown or already used."""
     row = enabled(tx, username)
     if row is None:
@@ -118,6 +120,8 @@ def use_recovery_code(tx: Transaction, username: str, code_hash: str) -> bool:
     if len(left) == len(row.recovery_hashes):
         return False
     tx.put(msgspec.structs.replace(row, recovery_hashes=left))
+    user = audit_params.user(users.find(tx, username))
+    audit.record(tx, origin, "security.use_recovery_code", user, now, user=username)
     return True
 
 

@@ -247,7 +247,8 @@ def add_link(
     if purpose == "password":
         audit.record(tx, origin, "password.reset.init", {}, now, user=user.username)
     for link in list(tx.find(Link, "user", user.username, purpose)):
-        if link.address == address:
+        # Anyone can request a password reset, which must not cancel an administrator's link.
+        if link.address == address and (created_by or not link.created_by):
             tx.delete(link)
     tx.put(
         Link(

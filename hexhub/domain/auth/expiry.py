@@ -26,7 +26,7 @@ KEYS_KEPT_FOR = timedelta(days=90)
 """The same for an expired or revoked API key, except a CI job's.
 
 This must exceed the lifetime of an invitation, which is valid only while the key that sent it
-exists, and of a session, in which resubmitting a form would otherwise create the same key again.
+exists.
 """
 
 ExpiringRow: TypeAlias = (

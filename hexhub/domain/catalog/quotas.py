@@ -59,6 +59,8 @@ def put(
         used_packages=used_packages,
         updated_at=now,
     )
+    before, item = tx.get(Quota, repository), f"the quota of {repository}"
+    change_notices.note_replaced(tx, item, _describe, before, quota)
     tx.put(quota)
     if (repository, packages) == (PUBLIC, 0) and cluster_version.is_migrated(tx):
         public_packages.put(tx, origin, REFUSE, now)
@@ -76,6 +78,11 @@ def _problem(value: object, most: int) -> str | None:
     if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= most:
         return f"must be a whole number from 0 to {most}"
     return None
+
+
+def _describe(quota: Quota) -> list[str]:
+    limits = {"bytes": quota.bytes, "packages": quota.packages}
+    return [f"a limit of {each:,} {unit}" for unit, each in limits.items() if each is not None]
 
 
 def remove(tx: Transaction, origin: Origin, repository: str, now: datetime) -> None:

@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, TypeVar
 
 from hexhub.schema import AuditRecord
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from cluster import Transaction, View
 
 RECORDS_MAX = 200
+T = TypeVar("T")
 
 
 class NoticeKind(Enum):
@@ -43,6 +44,7 @@ class NoticeKind(Enum):
     REMAINING_SUSPENSION = auto()
     REMOVED_NAME = auto()
     RENAMED_KEY = auto()
+    REPLACED_ITEM = auto()
     RULE_EFFECT = auto()
     SELF_DEMOTION = auto()
     SIMILAR_KEY = auto()
@@ -108,6 +110,17 @@ _collector: ContextVar[Collector | None] = ContextVar("change_notices", default=
 def add(tx: Transaction, entry: ChangeNotice | Lookup) -> None:
     """Deliver a notice to the caller if this run of the transaction commits."""
     tx.after_commit(partial(_deliver, entry))
+
+
+def note_replaced(
+    tx: Transaction, item: str, describe: Callable[[T], Iterable[str]], before: T | None, after: T
+) -> None:
+    """Report the settings that an item loses when it is replaced. `describe` lists them."""
+    retained = set(describe(after))
+    lost = [each for each in describe(before) if each not in retained] if before else []
+    if lost:
+        text = f"This replaced {item}, which had: {'; '.join(lost)[:1000]}."
+        add(tx, ChangeNotice(NoticeKind.REPLACED_ITEM, text, level="note"))
 
 
 def warn(kind: NoticeKind, *texts: str) -> None:

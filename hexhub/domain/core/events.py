@@ -105,6 +105,7 @@ CHANGES: Mapping[str, str] = {
     "password.reset.finish": "reset a password",
     "security.update": "changed two-factor authentication for {username}",
     "security.rotate_recovery_codes": "regenerated the recovery codes of {username}",
+    "security.use_recovery_code": "used a recovery code of {username}",
     "session.create": "signed in",
     "session.revoke": "revoked a session",
     "session.revoke_all": "revoked all sessions of {username}",

@@ -222,6 +222,11 @@ def newest(view: View, count: int) -> list[Mail]:
     return list(islice(view.scan(Mail, reverse=True), count))
 
 
+def queued_at(view: View, moment: datetime, to: str) -> list[Mail]:
+    """Return the emails that one change queued for an address."""
+    return list(view.scan(Mail, _moment(moment), to))
+
+
 def may_contain_secret(mail: Mail) -> bool:
     """Whether the row still has its link, which may reset a password or accept an invitation."""
     return "link" in mail.values

@@ -258,7 +258,7 @@ def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[s
     for package, given in (of.packages or {}).items():
         settings = config_items.to_builtins(given)
         with steps.naming_errors("package", (name, package)):
-            validation.check({"name": validation.package_name(package)})
+            validation.check({"name": validation.new_package_name(package, name)})
             if given.retention is not None:
                 settings["retention"] = config_items.retention_value(given.retention, now)
         for field, value in settings.items():

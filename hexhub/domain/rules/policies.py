@@ -7,7 +7,7 @@ from datetime import datetime
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.core import audit, validation
+from hexhub.domain.core import audit, change_notices, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import policy_input
 from hexhub.domain.rules.policy_input import ACTIONS, REASONS, SEVERITIES, Given
@@ -65,6 +65,7 @@ def put(
         created_at=before.created_at if before else now,
         updated_at=now,
     )
+    change_notices.note_replaced(tx, f"the policy {name}", _describe, before, policy)
     tx.put(policy)
     action = "policy.update" if before else "policy.create"
     audit.record(tx, origin, action, _params(policy), now, organization=organization)
@@ -76,6 +77,18 @@ def delete(tx: Transaction, origin: Origin, organization: str, name: str, now: d
     policy = find(tx, organization, name)
     tx.delete(policy)
     audit.record(tx, origin, "policy.delete", _params(policy), now, organization=organization)
+
+
+def _describe(policy: Policy) -> list[str]:
+    found = [("visibility", policy.visibility), ("description", policy.description)]
+    for each in policy.rules:
+        found += [
+            (f"{each.repository} cooldown", each.cooldown),
+            (f"{each.repository} severity", each.advisory_min_severity),
+            *((f"{each.repository} retirement reason", word) for word in each.retirement_reasons),
+            *((f"{each.repository} exception", f"{o.action} {o.package}") for o in each.overrides),
+        ]
+    return [f"{name} {value}" for name, value in found if value]
 
 
 def _params(policy: Policy) -> audit.Params:

@@ -9,12 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, TypeAlias
 
 from cluster import Transaction, View
 from hexhub.domain.auth import revocations
-from hexhub.domain.core import audit, typed_names
+from hexhub.domain.core import audit, change_notices, typed_names
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import advisory_exemptions, license_rules
 from hexhub.domain.rules.precedence import RuleSet
@@ -27,6 +27,7 @@ from hexhub.formats.packages.version import Requirement
 from hexhub.formats.repository.registry_values import (
     Severity,
 )
+from hexhub.formats.text import times
 from hexhub.formats.text.control_characters import without_controls
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Rule
 
@@ -232,6 +233,8 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     require_repository(tx, rule.repository)
     if tx.get(NamedUpstream, rule.repository) is not None and rule.kind != "deny":
         raise NotFound(f"{rule.repository} is a vendor repository, which has only deny rules")
+    before, item = tx.get(Rule, rule.repository, rule.id), f"the rule '{rule.id}'"
+    change_notices.note_replaced(tx, item, _describe, before, rule)
     tx.put(rule)
     if rule.kind not in rule_names.ALLOWING:
         revocations.mark_block(tx, rule.repository)
@@ -250,6 +253,14 @@ def remove(
     if rule.kind in (*rule_names.ALLOWING, license_rules.KIND):  # it may have allowed a release
         revocations.mark_block(tx, repository)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
+
+
+def _describe(rule: Rule) -> list[str]:
+    value = rule.value
+    if rule.kind == "cooldown":
+        value = times.describe_duration(timedelta(seconds=int(value or 0)))
+    settings = {rule.kind: value, "reason": rule.reason, "last day": rule.expires_on}
+    return [f"{name} {each}" for name, each in settings.items() if each]
 
 
 def _audit_params(rule: Rule) -> dict[str, Any]:

@@ -158,7 +158,7 @@ def build(
         if package.startswith(PROJECT):
             package = PROJECT + projects.project_name(package.removeprefix(PROJECT))
         else:
-            validation.check({"name": validation.package_name(package)})
+            validation.check({"name": validation.new_package_name(package, repository)})
     if not isinstance(issuer, str):
         raise Invalid({"issuer": "must be the name of an issuer"})
     by = issuers.find(view, issuer)

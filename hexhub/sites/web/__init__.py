@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hexhub.http.routes import Route
+from aiohttp.web import StreamResponse
+
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Route, Router, segments
 from hexhub.sites.web import admin
 from hexhub.sites.web.browse import (
     badges,
@@ -19,7 +23,7 @@ from hexhub.sites.web.browse import (
     sitemap,
     subscription_urls,
 )
-from hexhub.sites.web.common import assets, pages, theme
+from hexhub.sites.web.common import assets, form_pipelines, pages, theme
 from hexhub.sites.web.common.browser_sessions import authenticate_session
 from hexhub.sites.web.guides import help, setup
 from hexhub.sites.web.orgs import (
@@ -99,6 +103,21 @@ PAGES = (
 
 def routes() -> Iterator[Route]:
     """Yield the web routes. Paths shared with the registry or API match only for browsers."""
+    known = tuple(_page_routes())
+    yield from known
+    forms = Router(route for route in known if route.method == "POST")
+
+    async def not_found(call: Call) -> StreamResponse:
+        """The 404 page for every unknown path. The URL that a refused form leaves opens its page."""
+        page = form_pipelines.page_of_form(call)
+        if page == call.raw_path or not forms.find(call.request, "POST", segments(call.raw_path)):
+            raise NotFound
+        return pages.redirect(page)
+
+    yield Route("GET", "/{path*}", pages.ANYONE, not_found, pages.web, pages.wants_page_anywhere)
+
+
+def _page_routes() -> Iterator[Route]:
     for each in (package_list, package, profiles, organization):
         yield from each.contested.under("", when=pages.wants_page)
     yield from sso_forwarding.wrap(sso.routes.under(""))
@@ -107,6 +126,3 @@ def routes() -> Iterator[Route]:
     yield from admin.routes()
     yield from passwords.reset_routes.under("")
     yield from notifications.link_routes.under("")
-    yield Route(
-        "GET", "/{path*}", pages.ANYONE, pages.not_found, pages.web, pages.wants_page_anywhere
-    )

@@ -132,6 +132,8 @@ def find_password_link(view: View, call: Call, token_hash: str) -> Link:
     """
     link = users.find_link(view, token_hash, "password", call.now)
     user = users.find(view, link.username)
+    if user.disabled:
+        raise NotFound("This account is suspended. Ask an administrator to resume it.")
     if not link.created_by:
         _require_group_check(call.hub)
     if not link.created_by and _derive(view, call.hub, user).reset_refusal:

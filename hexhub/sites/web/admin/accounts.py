@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 
 from aiohttp.web import Response, StreamResponse
 
@@ -29,6 +30,12 @@ from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
 
+STATE_CHANGES: dict[str, Callable[..., object]] = {
+    "disable": users.disable,
+    "suspend": suspension.suspend,
+    "resume": accounts.resume,
+    "enable": users.enable,
+}
 NOT_YOURSELF = "You cannot disable, suspend or demote your own account. Ask another administrator."
 
 
@@ -64,6 +71,11 @@ def _render_users(
         }
         # Such a suspension has no effect without SSO.
         deleted = deleted_accounts.list_suspended(view) if call.hub.auth.sso.settings else []
+        disabled = {
+            user.username
+            for user in part
+            if user.disabled and suspension.was_disabled(view, user.username)
+        }
         in_use = {
             user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
             for user in part
@@ -74,6 +86,7 @@ def _render_users(
         deleted_shown=pipeline.PER_PAGE,
         source_labels=suspension_state.labels,
         in_use=in_use,
+        disabled=disabled,
         blocks=blocks,
         enrolled=enrolled,
         only_unenrolled=only_unenrolled,
@@ -124,54 +137,31 @@ async def change_user(call: Call) -> StreamResponse:
     me = call.actor.user.username if call.actor.user else ""
     if name == me and act in ("disable", "suspend", "demote"):
         return _render_users(call, status=422, error_message=NOT_YOURSELF)
-    match act:
-        case "disable":
-            await store.transact(users.disable, call.origin, name, call.now)
-        case "suspend":
-            await store.transact(suspension.suspend, call.origin, name, call.now)
-        case "resume":
-            await store.transact(accounts.resume, call.origin, name, call.now)
-        case "enable":
-            await store.transact(users.enable, call.origin, name, call.now)
-        case "promote" | "demote":
-            try:
+    try:
+        match act:
+            case "disable" | "suspend" | "resume" | "enable":
+                await store.transact(STATE_CHANGES[act], call.origin, name, call.now)
+            case "promote" | "demote":
                 user = await store.transact(
                     users.set_admin, call.origin, name, act == "promote", call.now
                 )
-            except Invalid as error:
-                return _render_users(
-                    call, status=422, error_message=form_errors.format_error(error.errors)
-                )
-            if act == "demote" and user.admin:
-                return _render_users(
-                    call, error_message=group_advice.still_administrator(user.username)
-                )
-        case "verify-email":
-            try:
+                if act == "demote" and user.admin:
+                    advice = group_advice.still_administrator(user.username)
+                    return _render_users(call, error_message=advice)
+            case "verify-email":
+                address = form_text(call, "email")
                 await store.transact(
-                    emails.mark_verified,
-                    call.origin,
-                    name,
-                    form_text(call, "email"),
-                    call.now,
-                    proven=True,
+                    emails.mark_verified, call.origin, name, address, call.now, proven=True
                 )
-            except Invalid as error:
-                return _render_users(
-                    call, status=422, error_message=form_errors.format_error(error.errors)
-                )
-        case "link":
-            return _render_users(
-                call,
-                link={
-                    "name": name,
-                    "address": await account_emails.password_link(call, call.origin, name),
-                },
-            )
-        case _:
-            return _render_users(
-                call, status=422, error_message="Unknown action. Reload the page and try again."
-            )
+            case "link":
+                link = await account_emails.password_link(call, call.origin, name)
+                return _render_users(call, link={"name": name, "address": link})
+            case _:
+                raise Invalid({"act": "Unknown action. Reload the page and try again."})
+    except Invalid as error:
+        problem = " ".join(form_errors.field_messages(error.errors).values())
+        problem = problem.replace("Is already", f"The account {name} is already")
+        return _render_users(call, status=422, error_message=problem)
     return pages.redirect("/admin/users")
 
 
@@ -234,6 +224,8 @@ async def put_member(call: Call) -> StreamResponse:
     """Add a member, change a role, or remove a member (`role` is empty)."""
     name, who, role = call.path["name"], form_text(call, "who"), form_text(call, "role")
     store, origin, now = call.hub.store, call.origin, call.now
+    with store.view() as view, suppress(NotFound):
+        who = users.find_public(view, who).username
     with store.view() as view:
         there = who in organizations.members(view, name)
     try:

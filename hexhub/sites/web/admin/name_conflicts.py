@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
 from hexhub.sites.web.admin import pipeline, quotas
-from hexhub.sites.web.common import form_errors, lockouts, pages
+from hexhub.sites.web.common import edit_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -66,7 +66,11 @@ async def allow(call: Call) -> StreamResponse:
     try:
         with hub.store.view() as view:
             upstream_names.check_exception(view, repository, name, wins or "own")
+            taken = view.get(AllowedName, name, repository)
         wins = wins or await name_changes.default_winner(hub, repository, name)
+        if taken is not None and taken.wins != wins:
+            problem = f"{repository}/{name} already has an exception, for the {taken.wins} package."
+            edit_forms.confirm_replacement(call, problem, "/admin/names")
         _confirm_withheld(call, name_changes.withheld_by_exception(hub, repository, name, wins))
         await hub.store.transact(
             upstream_names.allow, call.origin, repository, name, wins, call.now

@@ -2,37 +2,50 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from hexhub.domain.catalog import quotas
+from hexhub.domain.core.validation import NAME_LENGTH_MAX
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.sizes import describe_size, parse_size
 from hexhub.http.call import Call
-from hexhub.sites.web.common import form_errors, lockouts
+from hexhub.schema import Quota
+from hexhub.sites.web.common import edit_forms, form_errors, lockouts
 from hexhub.sites.web.common.form_pipelines import form_text
 
 DIGITS_MAX = 9
 NO_REPOSITORY = "Repository not found. Check the name."
 
 
-async def put(call: Call) -> dict[str, str]:
-    """Set a quota, or remove it if both limits are blank. Return errors by field."""
-    repository, store = form_text(call, "repository"), call.hub.store
+def stored_fields(call: Call, repository: str) -> edit_forms.Fields:
+    """Return a repository's limits as the form shows them."""
+    quota = None
+    if repository.isprintable() and len(repository) <= NAME_LENGTH_MAX:
+        with call.hub.store.view() as view:
+            quota = view.get(Quota, repository)
+    size, packages = (quota.bytes, quota.packages) if quota else (None, None)
+    return {
+        "mebibytes": "" if size is None else f"{size}B" if size % 2**20 else str(size // 2**20),
+        "packages": "" if packages is None else str(packages),
+    }
+
+
+async def put(call: Call) -> str:
+    """Set a quota, or remove it if both limits are blank. Returns the outcome. Raises Invalid."""
+    repository = form_text(call, "repository")
+    if not edit_forms.merge(call, stored_fields(call, repository)) and "edit" not in call.body:
+        raise Invalid({"mebibytes": "enter a size or a number of packages"})
+    size, packages = _size(call), _number(call, "packages")
+    is_removal = size is None and packages is None
     try:
-        size, packages = _size(call), _number(call, "packages")
-        if size is None and packages is None:
-            with suppress(NotFound):
-                await store.transact(quotas.remove, call.origin, repository, call.now)
+        if is_removal:
+            await call.hub.store.transact(quotas.remove, call.origin, repository, call.now)
         else:
             await lockouts.transact(
                 call, quotas.put, call.origin, repository, size, packages, call.now
             )
-    except Invalid as error:
-        return form_errors.field_messages(error.errors, bytes="mebibytes")
-    except NotFound:
-        return {"repository": NO_REPOSITORY}
+    except NotFound as error:
+        raise Invalid({"repository": f"{error}" if is_removal else NO_REPOSITORY}) from None
     form_errors.warn_of_digit_groups(form_text(call, "mebibytes"))
-    return {}
+    return f"Quota of {repository} {'removed' if is_removal else 'saved'}."
 
 
 def _size(call: Call) -> int | None:

@@ -13,7 +13,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Mail
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import audit_log, pages
+from hexhub.sites.web.common import audit_log, edit_forms, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -78,16 +78,25 @@ async def show_notice(call: Call) -> StreamResponse:
 
 
 def _notice(call: Call, *, status: int = 200, errors: Errors | None = None) -> Response:
+    return pipeline.page(
+        "notice.html",
+        status=status,
+        stored=_notice_fields(call),
+        levels=notices.LEVELS,
+        errors=errors or {},
+    )
+
+
+def _notice_fields(call: Call) -> edit_forms.Fields:
     with call.hub.store.view() as view:
         found = notices.current(view)
-    return pipeline.page(
-        "notice.html", status=status, current=found, levels=notices.LEVELS, errors=errors or {}
-    )
+    return {"text": found.text if found else "", "level": found.level if found else "warn"}
 
 
 @routes.post("/announcement", allow=pipeline.WRITE_ACCESS)
 async def set_notice(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
+    edit_forms.merge(call, _notice_fields(call))
     try:
         await call.hub.store.transact(
             notices.put, call.origin, form_text(call, "text"), form_text(call, "level"), call.now

@@ -37,8 +37,10 @@ async def list_repositories(call: Call) -> StreamResponse:
 @routes.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
 async def put_quota(call: Call) -> StreamResponse:
     """Set or remove the quota of a repository."""
-    errors = await quotas.put(call)
-    return await _listing(call, errors) if errors else pages.redirect("/admin/repositories")
+    try:
+        return pages.redirect("/admin/repositories", message=await quotas.put(call))
+    except Invalid as error:
+        return await _listing(call, form_errors.field_messages(error.errors, bytes="mebibytes"))
 
 
 @routes.post("/repositories/public-packages", allow=pipeline.WRITE_ACCESS)
@@ -68,11 +70,14 @@ async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
             for name in names
         ]
     part, pager = pipeline.paged(call, rows)
+    edited = str(call.parameter("edit") or "")
     return pipeline.page(
         "repositories.html",
         status=422 if errors else 200,
         found=part,
         pager_of=pager,
+        edited=edited,
+        stored=quotas.stored_fields(call, edited or "-"),
         public=PUBLIC,
         accepts_public_packages=accepts_public_packages,
         errors=errors,

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import Transaction
 from hexhub.actions.rules import rule_effects, rule_verdicts
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, abbreviate, split_package
@@ -23,7 +24,7 @@ from hexhub.http.routes import Routes
 from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
 from hexhub.sites.web.admin import mirror_cache, pipeline
-from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common import edit_forms, form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -77,8 +78,9 @@ def _rules(
     verdict: object = None,
     match: Match | None = None,
 ) -> Response:
+    only = call.query.get("only", "")
     with call.hub.store.view() as view:
-        found = release_rules.list_all(view)
+        found = [each for each in release_rules.list_all(view) if only in ("", each.repository)]
         repositories = [PUBLIC, *(row.name for row in view.scan(Organization))]
         repositories += [row.name for row in view.scan(NamedUpstream)]
     return pipeline.page(
@@ -90,6 +92,7 @@ def _rules(
         kinds=KINDS,
         errors=errors,
         blocks=blocks,
+        only=only,
         severities=SEVERITIES,
         name=name,
         tested_version=version,
@@ -127,8 +130,15 @@ async def add_rule(call: Call) -> StreamResponse:
         )
     if rule.kind == "deny" and not rule.pattern.strip("*") and "sure" not in call.body:
         return _rules(call, status=422, blocks=await _in_use(call, rule.repository))
+
+    def create(tx: Transaction) -> None:
+        if tx.get(Rule, rule.repository, rule.id) is not None:
+            problem = f"{rule.repository} already has the rule “{rule.id}”."
+            edit_forms.confirm_replacement(call, problem, f"/admin/rules?only={rule.repository}")
+        release_rules.add(tx, call.origin, rule)
+
     try:
-        await call.hub.store.transact(release_rules.add, call.origin, rule)
+        await call.hub.store.transact(create)
     except NotFound as error:
         return _rules(call, status=422, errors={"pattern": f"cannot be used: {error}"})
     match, is_complete = await rule_effects.report(call.hub, rule)

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
-from cluster import View
+from cluster import Transaction, View
 from hexhub.actions.accounts import sso_requirement, sso_status
 from hexhub.domain.accounts import users
 from hexhub.domain.accounts.memberships import HUB, ROLES
@@ -19,12 +19,12 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.formats.text.times import describe_duration
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization, User
+from hexhub.schema import GroupMapping, Organization, User
 from hexhub.services.oidc.sso_client import ProviderSettings, SignInResult
 from hexhub.services.sso import sso_blocks
 from hexhub.services.sso.sso_group_roles import apply_removal, apply_to_all
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import form_errors, lockouts, pages
+from hexhub.sites.web.common import edit_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -119,15 +119,17 @@ def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, st
 async def add_mapping(call: Call) -> StreamResponse:
     """Map a group to a role and apply it to known members immediately."""
     store, organization = call.hub.store, form_text(call, "organization") or HUB
+    group, role = form_text(call, "group"), form_text(call, "role")
+
+    def create(tx: Transaction) -> None:
+        taken = {(row.group, row.organization): row.role for row in tx.scan(GroupMapping)}
+        group_roles.put(tx, call.origin, group, organization, role, call.now)
+        if (before := taken.get((group, organization), role)) != role:
+            problem = f"The group {group} already has the role {before} in {organization}."
+            edit_forms.confirm_replacement(call, problem, ADDRESS)
+
     try:
-        await store.transact(
-            group_roles.put,
-            call.origin,
-            form_text(call, "group"),
-            organization,
-            form_text(call, "role"),
-            call.now,
-        )
+        await store.transact(create)
     except Invalid as error:
         return _page(call, status=422, errors=form_errors.field_messages(error.errors))
     await apply_to_all(store, call.now)
@@ -147,6 +149,7 @@ async def remove_mapping(call: Call) -> StreamResponse:
 @routes.post("/sso/require", allow=pipeline.WRITE_ACCESS)
 async def set_requirement(call: Call) -> StreamResponse:
     """Set the SSO requirement's duration, or turn it off."""
+    edit_forms.merge(call, {"duration": (await sso_status.load(call.hub)).requirement})
     try:
         duration = sso_requirement.parse(call.hub, form_text(call, "duration"))
     except Invalid as error:

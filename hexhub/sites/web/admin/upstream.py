@@ -21,7 +21,7 @@ from hexhub.mirror.client.upstream import KEY_COMMAND
 from hexhub.mirror.complete.gaps import Cause, Gap
 from hexhub.mirror.operator_tasks import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import form_errors, lockouts, pages
+from hexhub.sites.web.common import edit_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -46,30 +46,30 @@ async def _page(
     *,
     status: int = 200,
     errors: Errors | None = None,
-    typed: dict[str, str] | None = None,
     trials: list[upstream_check.CheckResult] | None = None,
 ) -> Response:
     hub = call.hub
-    with hub.store.view() as view:
-        current = mirror_settings.current(view)
-    stored = {name: each.format(getattr(current, name)) for name, each in OPTIONS.items()}
-    stored["paused"] = "on" if current.paused else ""
-    # After an error, the form still compares with the values that it first showed.
-    before = {name: call.body.get(f"{name}_before", text) for name, text in stored.items()}
     return pipeline.page(
         "upstream.html",
         status=status,
         upstream=state(hub),
-        current=current,
         options=OPTIONS,
-        values=typed or stored,
-        before=before,
+        stored=_fields(hub),
         errors=errors or {},
         trials=trials,
         failures=await _first_failures(hub),
         configured=hub.registry.settings_override.configured,
         trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
+
+
+def _fields(hub: Hub) -> edit_forms.Fields:
+    with hub.store.view() as view:
+        current = mirror_settings.current(view)
+    return {name: each.format(getattr(current, name)) for name, each in OPTIONS.items()} | {
+        "paused": "on" if current.paused else None,
+        "complete": {value: text for text, value in COMPLETE_CHOICES.items()}[current.complete],
+    }
 
 
 async def _first_failures(hub: Hub) -> list[Gap]:
@@ -133,20 +133,17 @@ def state(hub: Hub) -> dict[str, Any] | None:
 @routes.post("/upstream", allow=pipeline.WRITE_ACCESS)
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
+    changed = edit_forms.merge(call, _fields(call.hub))
     fields = {name: form_text(call, name) for name in OPTIONS}
-    sent = fields | {"paused": "on" if "paused" in call.body else ""}
     selected = form_text(call, "complete")
     try:
         new = mirror_settings.parse_form(
             fields, paused="paused" in call.body, complete=COMPLETE_CHOICES.get(selected)
         )
     except Invalid as error:
-        return await _page(call, status=422, errors=error.errors, typed=sent)
-    # An outdated page must not undo another change, such as a pause.
-    changed = [name for name, text in sent.items() if text != call.body.get(f"{name}_before")]
-    # An earlier release's script sends neither field, and must not delete the fill's files.
-    if selected in COMPLETE_CHOICES and selected != form_text(call, "complete_before"):
-        changed.append("complete")
+        return await _page(call, status=422, errors=error.errors)
+    if "complete" not in call.body:  # an incomplete request must not delete the fill's files
+        changed.discard("complete")
     own = call.hub.registry.settings_override
     stays_on = own.configured.complete if new.complete is None else new.complete
     if "complete" in changed and own.effective.complete and not stays_on:

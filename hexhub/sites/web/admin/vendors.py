@@ -13,7 +13,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.operator_tasks.repository_check import Outcome
 from hexhub.sites.web.admin import pipeline
-from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common import edit_forms, form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -57,6 +57,7 @@ def _detail(
         "vendor.html",
         status=422 if errors else 200,
         row=found.row,
+        stored=_fields(call),
         circuit=found.mirror.upstream.circuit,
         fingerprint=fingerprint(found.row),
         outcome=outcome,
@@ -64,10 +65,16 @@ def _detail(
     )
 
 
+def _fields(call: Call) -> edit_forms.Fields:
+    row = upstreams.require(call.hub, call.path["name"]).row
+    return {"url": row.url, "org": row.organization, "packages": " ".join(row.packages)}
+
+
 @routes.post("/vendors/{name}", allow=pipeline.WRITE_ACCESS)
 async def change(call: Call) -> StreamResponse:
     """Test an upstream's new settings and store them."""
     name = call.path["name"]
+    edit_forms.merge(call, _fields(call))
     try:
         outcome = await upstreams.change(call.hub, call.origin, name, _request(call))
     except Invalid as error:

@@ -13,7 +13,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
 from hexhub.schema.access_types import Domain
 from hexhub.sites.shared.urls import package_paths
-from hexhub.sites.web.common import api_key_forms, pages
+from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
 
 routes = Routes(form_pipeline)
@@ -62,12 +62,10 @@ async def create(call: Call) -> StreamResponse:
     """Create a feed or badge URL with a key, and display it once."""
     hub, kind = call.hub, form_text(call, "kind")
     repository, name = call.path["repository"], call.path["name"]
-    secret, key = api_key_forms.idempotent_secret(call)
-    if key is None:
-        digest = hub.secret_hash(secret)
-        key = await hub.store.transact(
-            url_keys.create, call.origin, repository, name, kind, digest, call.now
-        )
+    secret = hub.new_secret()
+    key = await hub.store.transact(
+        url_keys.create, call.origin, repository, name, kind, hub.secret_hash(secret), call.now
+    )
     page = package_paths.package_path(repository, name)
     inside = "" if repository == PUBLIC else f"{repository}/"
     path = f"{page}/badge.svg" if kind == "badge" else f"/feeds/packages/{inside}{name}.xml"

@@ -9,8 +9,6 @@ from hexhub.http.call import Call
 from hexhub.sites.web.common import browser_sessions
 
 PAGE = "/dashboard/security"
-ORIGIN_FIELD = "origin_page"
-"""The form field with the URL of the form's page. The pages forbid the `Referer` header."""
 
 EXEMPT = frozenset(
     {
@@ -68,16 +66,8 @@ def _is_exempt(call: Call) -> bool:
             return pattern in EXEMPT
 
 
-def origin_page(call: Call | None) -> str:
-    """Return the URL that a page's forms must carry, or nothing if they do not need one."""
-    if call is None or not otp.must_enroll(call):
-        return ""
-    return call.request.raw_path if call.route.method == "GET" else ""
-
-
-def start_url(call: Call, fallback: str) -> str:
+def start_url(back: str) -> str:
     """Return the URL of enrollment, which leads back to the page of the submitted form."""
-    back = browser_sessions.local_path(call.body.get(ORIGIN_FIELD), fallback)
     return step_url(PAGE, browser_sessions.local_path(back))
 
 

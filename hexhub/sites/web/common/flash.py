@@ -16,60 +16,23 @@ from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.http.call import Call
 from hexhub.sites.shared.accounts import request_notices
+from hexhub.sites.web.common import form_actions
 
 COOKIE = "hexhub-flash"
 MAX_AGE_S = 60
 ENCODED_SIZE_MAX = 3500
 """Browsers discard a cookie above 4 KB."""
-DEFAULT = "Saved."
 NOTE = "note: "
 """Starts a line that is not a warning."""
 OMISSION_SIZE = 300
 """Reserved for the line that counts the notices that do not fit."""
 
-INTERMEDIATE_STEPS = (
-    "/login",
-    "/oauth/",
-    "/dashboard/security/begin",
-    "/dashboard/security/confirm",
-)
-"""Prefixes of routes whose redirect continues a flow instead of completing a change."""
-
-MESSAGES = {
-    "/admin/keys/revoke": "API key revoked.",
-    "/admin/outgoing-email/again": "Email queued for delivery.",
-    "/admin/organizations": "Organization created.",
-    "/admin/rules/remove": "Rule removed.",
-    "/admin/cached-packages/{name}/forget": "Removed from the cache.",
-    "/admin/packages/{repository}/{name}/remove": "Removed from the repository.",
-    "/dashboard/keys/revoke": "API key revoked.",
-    "/dashboard/keys/revoke-all": "API keys revoked.",
-    "/dashboard/keys/tokens/{token}/revoke": "Access token revoked.",
-    "/dashboard/password": "Password changed. All other sessions were revoked.",
-    "/dashboard/security/off": "Two-factor authentication is disabled.",
-    "/dashboard/sessions/revoke": "Other sessions revoked.",
-    "/dashboard/sessions/{session}/revoke": "Session revoked.",
-    "/manage/{repository}/{name}/disown": "Owner removed.",
-    "/manage/{repository}/{name}/publisher": "Trusted publisher added.",
-    "/manage/{repository}/{name}/restore": "Release restored.",
-    "/manage/{repository}/{name}/retire": "Release retired.",
-    "/manage/{repository}/{name}/unpublisher": "Trusted publisher removed.",
-    "/orgs": "Organization created.",
-    "/orgs/{name}/invitations": "Invitation revoked.",
-    "/orgs/{name}/keys/revoke": "API key revoked.",
-    "/orgs/{name}/members": "Member added.",
-    "/orgs/{name}/policies/delete": "Policy deleted.",
-    "/orgs/{name}/publishing/restore": "Release restored.",
-}
-"""Messages by route. A handler with several outcomes passes its own to `pages.redirect`."""
-
 
 def attach_default(call: Call, response: StreamResponse) -> None:
-    """Attach the default success message to a form's redirect, unless the handler set one."""
-    pattern = call.route.pattern
-    completed = response.status == 303 and not pattern.startswith(INTERMEDIATE_STEPS)
-    if completed and COOKIE not in response.cookies:
-        attach(call, response, MESSAGES.get(pattern, DEFAULT))
+    """Attach the form's confirmation to its redirect, unless the handler set one."""
+    is_missing = response.status == 303 and COOKIE not in response.cookies
+    if is_missing and (message := form_actions.confirmation(call)):
+        attach(call, response, message)
 
 
 def attach(call: Call, response: StreamResponse, message: str) -> None:

@@ -21,11 +21,11 @@ from hexhub.schema import Session, User
 from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.web.common import (
     browser_sessions,
-    enrollment,
     flash,
-    form_state,
+    interrupted_forms,
     lockouts,
     pages,
+    repeated_forms,
     return_paths,
 )
 
@@ -35,9 +35,10 @@ ANYONE = pages.ANYONE
 
 PAGES_OF_FORMS = (
     (re.compile(r"/orgs/([^/]+)/(members|keys|policies)(/.*)?"), r"/orgs/\1?show=\2"),
-    (re.compile(r"(/orgs/[^/]+/publishing)/.*"), r"\1"),
-    (re.compile(r"/dashboard/profile"), "/dashboard"),
-    (re.compile(r"(/dashboard/[a-z]+)/.*"), r"\1"),
+    (re.compile(r"(/orgs/[^/]+/publishing|/dashboard/[a-z]+|/admin/[a-z-]+)/.*"), r"\1"),
+    (re.compile(r"(/dashboard|/admin|/login)/(profile|checks|code|link)"), r"\1"),
+    (re.compile(r"(/login/confirm)/(code|mail)"), r"\1"),
+    (re.compile(r"/logout|/theme"), "/"),
 )
 """Maps form action paths to the pages that contain the forms."""
 ROUND_TRIP_ROUTES = frozenset(
@@ -68,7 +69,8 @@ def _is_confirmed(call: Call) -> bool:
     )
 
 
-def _page_of_form(call: Call) -> str:
+def page_of_form(call: Call) -> str:
+    """Return the page that contains the form of the requested path."""
     path = call.raw_path
     for pattern, page in PAGES_OF_FORMS:
         if found := pattern.fullmatch(path):
@@ -77,55 +79,63 @@ def _page_of_form(call: Call) -> str:
 
 
 async def form_pipeline(
-    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = _page_of_form
+    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = page_of_form
 ) -> StreamResponse:
     """Check the CSRF token and require sign-in or reauthentication, then run the handler.
 
     `page_of` returns the page to go back to when the form's action path has no page.
     """
 
+    sent = call.request.method not in ("GET", "HEAD")
+
+    def form_page() -> str:
+        return browser_sessions.local_path(return_paths.origin_page(call, page_of(call)))
+
     async def checked(call: Call) -> StreamResponse:
-        allow, sent = call.route.allow, call.request.method not in ("GET", "HEAD")
+        allow = call.route.allow
         if sent:
             if browser_sessions.form_session_expired(call):
-                return _redirect_with_return("/login", call, page_of, sent)
+                return _interrupt(call, "/login", form_page())
             browser_sessions.check_csrf(call)
         else:
             browser_sessions.ensure_visitor_cookie(call)
         if allow.credentials and call.session is None:
-            return _redirect_with_return("/login", call, page_of, sent)
+            return _interrupt(call, "/login", form_page())
         if allow is RECENTLY_AUTHENTICATED and not _is_confirmed(call):
-            return _redirect_with_return("/login/confirm", call, page_of, sent)
+            return _interrupt(call, "/login/confirm", form_page())
         try:
             response = await handler(call)
         except ReauthenticationRequired:
-            return _redirect_with_return("/login/confirm", call, page_of, sent)
+            return _interrupt(call, "/login/confirm", form_page())
         except lockouts.ConfirmationRequired as warning:
-            back = page_of(call)
-            return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))
+            return lockouts.confirmation_page(call, warning, form_page())
         if sent and allow.credentials:
             flash.attach_default(call, response)
         if sent and response.status == 303:
             flash.attach_notices(call, response, await request_notices.take(call))
         return response
 
+    async def once(call: Call) -> StreamResponse:
+        return await repeated_forms.run_once(call, checked, form_page())
+
     with change_notices.collecting(asyncio.current_task):
-        return await pages.web(call, checked, page_of=page_of)
+        return await pages.web(call, once if sent else checked, page_of=page_of)
 
 
-def _redirect_with_return(
-    page: str, call: Call, page_of: Callable[[Call], str], sent: bool
-) -> StreamResponse:
-    """Redirect to `page` with a return path, preserving any submitted form values."""
-    here = call.request.raw_path
-    if sent and here.startswith("/login/confirm"):
+async def link_pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Run the handler of a one-time link once. The link's secret replaces the CSRF token."""
+    return await pages.web(call, lambda call: repeated_forms.run_once(call, handler, "/login"))
+
+
+def _interrupt(call: Call, page: str, back: str) -> StreamResponse:
+    """Redirect to `page` with a return path, and retain a submitted form."""
+    sent = call.route.method != "GET"
+    if sent and call.raw_path.startswith("/login/confirm"):
         # A new sign-in replaces the reauthentication.
         return pages.redirect(return_paths.with_return(page, return_paths.requested(call)))
+    response = pages.redirect(f"{page}?return={quote(back, safe='/')}")
     if sent:
-        here = page_of(call)
-    response = pages.redirect(f"{page}?return={quote(browser_sessions.local_path(here), safe='/')}")
-    if sent and not call.route.pattern.startswith(enrollment.PAGE):  # retain the interrupted form
-        form_state.save(call, response)
+        interrupted_forms.save(call, response)
     return response
 
 

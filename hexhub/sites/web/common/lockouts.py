@@ -24,6 +24,11 @@ T = TypeVar("T")
 class ConfirmationRequired(Exception):
     """Interrupts a form handler before it writes. The arguments are the warning's paragraphs."""
 
+    def __init__(self, *paragraphs: str, field: str = FIELD, existing: str = "") -> None:
+        """The confirmed form has `field`. `existing` is the URL of an item that it would replace."""
+        super().__init__(*paragraphs)
+        self.field, self.existing = field, existing
+
 
 def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> Response:
     """Render a lockout warning (422) with a form that resubmits the change as confirmed."""
@@ -32,7 +37,8 @@ def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> R
         "common/lockout.html",
         status=422,
         paragraphs=warning.args,
-        fields=fields | {FIELD: "yes"},
+        fields=fields | {warning.field: "yes"},
+        existing=warning.existing,
         back=back,
     )
 

@@ -21,7 +21,7 @@ from hexhub import __version__
 from hexhub.derived import time_slices
 from hexhub.domain.catalog import owners
 from hexhub.domain.operations import notices
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import HubError
 from hexhub.formats.text.control_characters import for_markup
 from hexhub.http import disk_failures, responses, stale_permissions, stale_routes
 from hexhub.http.call import Call
@@ -37,6 +37,7 @@ from hexhub.sites.web.common import (
     form_errors,
     form_state,
     formatting,
+    interrupted_forms,
     package_filters,
     return_paths,
     setup_snippets,
@@ -84,7 +85,7 @@ HINTS = {
     404: "The page may have moved, or it is private and you are not signed in.",
     409: "Another user may have made a conflicting change. Reload the page.",
     422: "Go back, check your input and try again.",
-    429: "Wait a minute, then try again.",
+    429: "Wait up to 15 minutes, then try again.",
     500: "The error has been logged. Try again, or contact an administrator.",
     502: "The upstream returned an invalid response. Try again later.",
     503: "Nothing was changed. Try again in a few seconds.",
@@ -111,13 +112,23 @@ def templates() -> Environment:
         environment.filters.update(each.FILTERS)
     environment.globals.update(
         asset=static_files.url_for,
-        origin_page=lambda: enrollment.origin_page(_CALL.get()),
+        form_identity=_form_identity,
+        typed=lambda *args: form_state.values_for(_CALL.get(), *args),
         owner_removal_problem=owners.removal_problem,
         snippet=setup_snippets.snippet,
         version=__version__,
         with_return=return_paths.with_return,
     )
     return environment
+
+
+def _form_identity() -> dict[str, str]:
+    """Return the hidden fields by which the pipeline recognizes a repeated or interrupted form."""
+    fields = {"once": secrets.token_urlsafe(16)}
+    if (call := _CALL.get()) is not None and call.session is not None:
+        fields["account"] = interrupted_forms.account_tag(call)
+        fields[return_paths.ORIGIN_FIELD] = return_paths.origin_page(call)
+    return fields
 
 
 async def _compile_templates(handler: Handler) -> None:
@@ -178,8 +189,9 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "flash": flash.read(call) or flash.for_result_page(call),
         "now": call.now if call else None,
         "query": str(call.query.get("search", "")) if call else "",
-        "form_saved": form_state.is_saved(call),
-        "typed": partial(form_state.values_for, call),
+        "form_saved": interrupted_forms.is_saved(call),
+        "interrupted": interrupted_forms.to_offer(call),
+        "is_submitted": call is not None and call.request.method == "POST",
         "user_link": partial(user_links.user_link, call) if call else str,
         **values,
     }
@@ -198,7 +210,7 @@ def _html_response(text: str, nonce: str, status: int, forms_to: str = "") -> Re
     response = Response(
         status=status, body=body, headers=headers | {"Content-Type": "text/html; charset=utf-8"}
     )
-    form_state.clear_if_restored(call, response, text)
+    interrupted_forms.clear_if_offered(call, response)
     if flash.read(call):
         response.del_cookie(flash.COOKIE, path="/")
     return response
@@ -280,11 +292,6 @@ def page_number(call: Call, name: str = "page") -> int:
     return max(1, int(text[:9])) if text.isascii() and text.isdigit() else 1
 
 
-async def not_found(call: Call) -> StreamResponse:
-    """The 404 page for every unknown path."""
-    raise NotFound
-
-
 async def web(
     call: Call, handler: Handler, *, page_of: Callable[[Call], str] = return_paths.requested
 ) -> StreamResponse:
@@ -310,8 +317,8 @@ async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) 
             return redirect(f"/login?return={quote(call.request.raw_path)}")
         if enrollment.blocks(call):
             browser_sessions.check_csrf(call)  # or another site could prefill the form
-            response = redirect(enrollment.start_url(call, page_of(call)))
-            form_state.save(call, response)
+            response = redirect(enrollment.start_url(return_paths.origin_page(call, page_of(call))))
+            interrupted_forms.save(call, response)
             return response
         return await handler(call)
     except (HubError, ClusterError) as problem:

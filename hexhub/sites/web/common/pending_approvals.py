@@ -11,7 +11,6 @@ from hexhub.domain.publishing import approvals, reviewers
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.schema import PublishingRules, StagedRelease
-from hexhub.sites.web.common import flash
 
 if TYPE_CHECKING:
     from cluster import View
@@ -46,12 +45,12 @@ async def visible(call: Call, *prefix: str) -> list[Pending]:
     return sorted(found, key=lambda each: (not each.can_approve, each.row.staged_at))
 
 
-def confirmation(rules: PublishingRules) -> str:
-    """Return the flash message after saving publishing rules, with any votes still needed.
+def confirmation(rules: PublishingRules) -> str | None:
+    """Return the message about the votes that are still needed, or None for the form's own.
 
     The message must not suggest that a mere vote took effect.
     """
     if rules.lower_to is None:
-        return flash.DEFAULT
+        return None
     missing = pluralize(rules.approvals + 1 - len(rules.agreed), "more approver")
     return f"Your vote was recorded. Lowering the required approvals needs {missing}."

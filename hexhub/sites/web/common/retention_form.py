@@ -12,7 +12,7 @@ from hexhub.formats.configuration.durations import describe_duration, parse_dura
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
 from hexhub.services.retention import retention as retention_task
-from hexhub.sites.web.common import form_errors
+from hexhub.sites.web.common import edit_forms, form_errors
 from hexhub.sites.web.common.form_pipelines import form_text
 
 ONLY = (("prerelease", "Pre-releases only, such as 1.2.0-dev.7"), ("all", "All releases"))
@@ -28,7 +28,11 @@ def template_context(view: View, repository: str, package: str = "") -> dict[str
     return {
         "retention": retention.describe(view, repository, package)
         | {
-            "fields": policy if deletes else None,
+            "fields": {
+                "keep": str(policy.keep) if policy and deletes else "20",
+                "keep_days": str(policy.keep_days) if policy and deletes else "90",
+                "only": policy.only if policy and deletes else "prerelease",
+            },
             "is_package": bool(package),
             "can_inherit": inherits and policy is not None and bool(policy.package),
             "can_keep_all": deletes or (inherits and policy is None),
@@ -55,6 +59,7 @@ async def submit(call: Call, repository: str, package: str = "") -> dict[str, An
     with store.view() as view:
         retention.require_manager(view, call.origin, repository, package)
         saved = template_context(view, repository, package)["retention"]
+    edit_forms.merge(call, saved["fields"])
     if problem := digit_groups.find_problem(form_text(call, "keep_days")):
         return {"retention_errors": {"keep_days": problem}}
     days = parse_duration(form_text(call, "keep_days"), "d", bare="d")
@@ -67,10 +72,7 @@ async def submit(call: Call, repository: str, package: str = "") -> dict[str, An
             errors["keep_days"] = f"must be a duration {describe_duration('d', bare='d')}"
         return {"retention_errors": errors}
     if act != "save":
-        return {
-            "retention": saved | {"fields": row},
-            "going": await retention_task.preview(store, row, call.now),
-        }
+        return {"going": await retention_task.preview(store, row, call.now)}
     await store.transact(retention.put, call.origin, row, call.now)
     return None
 

@@ -13,6 +13,8 @@ HOME = "/dashboard"
 SIGN_IN_PAGES = ("/login", "/signup", "/password")
 SECRET_PARAMETERS = frozenset({"key", "token"})
 """The query parameters that carry the secret of a one-time link, feed or badge."""
+ORIGIN_FIELD = "origin_page"
+"""The form field with the URL of the form's page. The pages forbid the `Referer` header."""
 COOKIE = "hexhub-return"
 COOKIE_MAX_AGE_S = 3600
 
@@ -20,6 +22,13 @@ COOKIE_MAX_AGE_S = 3600
 def requested(call: Call) -> str:
     """Return the request's `return` parameter if it is a local path, or else the dashboard."""
     return browser_sessions.local_path(call.parameter("return"), HOME)
+
+
+def origin_page(call: Call, otherwise: str = "") -> str:
+    """Return the URL of the page that shows a form, or from which it was submitted."""
+    if call.route.method == "GET":
+        return call.request.raw_path
+    return browser_sessions.local_path(call.body.get(ORIGIN_FIELD), otherwise)
 
 
 def with_return(page: str, back: str) -> str:

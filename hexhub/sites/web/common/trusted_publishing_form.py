@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
@@ -12,11 +13,12 @@ from hexhub.schema import Issuer, Publisher
 from hexhub.sites.web.common.form_pipelines import form_text
 
 if TYPE_CHECKING:
-    from cluster import View
+    from cluster import Transaction, View
 
 FIELDS = ("issuer", "sources", "workflow", "branch", "environment")
 NAMES = {"claims": "sources"}
 """Maps domain field names to form field names."""
+_TERMS = attrgetter("issuer", "claims", "workflow", "environment")
 
 
 def selectable_issuers(view: View) -> list[Issuer]:
@@ -27,18 +29,16 @@ def selectable_issuers(view: View) -> list[Issuer]:
 async def add(call: Call, repository: str, package: str) -> Publisher:
     """Add the trusted publisher described by the form. Raises Invalid."""
     issuer = form_text(call, "issuer")
-    return await call.hub.store.transact(
-        publishers.add,
-        call.origin,
-        repository,
-        package,
-        issuer,
-        _claims(call, issuer),
-        form_text(call, "workflow"),
-        form_text(call, "environment"),
-        None,
-        call.now,
-    )
+    terms = _claims(call, issuer), form_text(call, "workflow"), form_text(call, "environment")
+
+    def create(tx: Transaction) -> Publisher:
+        row = publishers.add(tx, call.origin, repository, package, issuer, *terms, None, call.now)
+        others = publishers.of_package(tx, repository, row.package)
+        if any(each.id != row.id and _TERMS(each) == _TERMS(row) for each in others):
+            raise Invalid({"claims": "the package already has this trusted publisher"})
+        return row
+
+    return await call.hub.store.transact(create)
 
 
 def _claims(call: Call, issuer: str) -> dict[str, str]:

@@ -7,10 +7,12 @@ from urllib.parse import urlsplit
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import View
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.runtime.outbound import http_client
+from hexhub.schema import Hook
 from hexhub.sites.shared.administration import webhooks as shared
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -52,7 +54,7 @@ def overview(
 ) -> Response:
     """List the webhooks, with the form to add one."""
     with call.hub.store.view() as view:
-        rows = webhooks.all_of(view, organization)
+        rows = [(each, _is_failing(view, each)) for each in webhooks.all_of(view, organization)]
     return page(
         status=status,
         hooks=rows,
@@ -64,6 +66,12 @@ def overview(
         groups=GROUPS if organization else GROUPS + HUB_GROUPS,
         chosen=DEFAULT_GROUPS,
     )
+
+
+def _is_failing(view: View, hook: Hook) -> bool:
+    tried = [each for each in webhooks.deliveries(view, hook) if each.tried_at]
+    last = max(tried, key=lambda each: str(each.tried_at), default=None)
+    return last is not None and shared.state(last) in ("failed", "given up")
 
 
 async def add(call: Call, organization: str, page: Page) -> StreamResponse:
@@ -138,7 +146,7 @@ async def perform_action(call: Call, organization: str, page: Page) -> StreamRes
             return detail(call, organization, page, created={"hook": row, "secret": secret})
         if wanted == "remove":
             await store.transact(webhooks.remove, by, organization, id, call.now)
-            return pages.redirect(webhooks.page_path(organization), message="Webhook removed.")
+            return pages.redirect(webhooks.page_path(organization))
         if wanted == "test":
             await store.transact(webhooks.queue_test_event, by, organization, id, call.now)
         elif wanted == "again":
@@ -149,8 +157,7 @@ async def perform_action(call: Call, organization: str, page: Page) -> StreamRes
             await store.transact(webhooks.change, by, organization, id, call.now, active=on)
     except Invalid as error:
         return detail(call, organization, page, error_message=_format_errors(error), status=422)
-    message = "Delivery queued." if wanted in ("test", "again") else None
-    return pages.redirect(f"{webhooks.page_path(organization)}/{id}", message=message)
+    return pages.redirect(f"{webhooks.page_path(organization)}/{id}")
 
 
 def _format_errors(error: Invalid) -> str:

@@ -8,14 +8,15 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import View
 from hexhub.domain.accounts import invitations, memberships, organizations
-from hexhub.domain.core import validation
+from hexhub.domain.core import mail_queue, validation
 from hexhub.errors import Errors, Invalid, NotFound, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization
+from hexhub.schema import Invitation, Organization
 from hexhub.sites.shared.accounts import account_emails, invitations as shared
-from hexhub.sites.web.common import form_errors, pages, return_paths
+from hexhub.sites.web.common import edit_forms, form_errors, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -45,17 +46,24 @@ async def _page(
 ) -> Response:
     with call.hub.store.view() as view:
         rows = invitations.pending(view, found.name, call.now)
+        undelivered = {row.address for row in rows if _is_undelivered(view, row)}
     return pages.page(
         "orgs/organization_invitations.html",
         status=status,
         **await organization_header.template_context(call, found),
         rows=rows,
+        undelivered=undelivered,
         roles=ROLES,
         invited=invited,
         refused=refused,
         errors=errors,
         mails=call.hub.sender.enabled,
     )
+
+
+def _is_undelivered(view: View, row: Invitation) -> bool:
+    mails = mail_queue.queued_at(view, row.created_at, row.address)
+    return any(mail.error and mail.sent_at is None for mail in mails)
 
 
 @routes.get("/orgs/{name}/invitations", allow=SIGNED_IN)
@@ -76,6 +84,11 @@ async def change(call: Call) -> StreamResponse:
     if not 0 < len(addresses) <= ADDRESSES_MAX:
         errors = {"email": f"Enter 1 to {ADDRESSES_MAX} email addresses."}
         return await _page(call, found, errors=errors, status=422)
+    with call.hub.store.view() as view:
+        pending = {row.address for row in invitations.pending(view, found.name, call.now)}
+    if form_text(call, "act") != "again" and (taken := sorted(pending.intersection(addresses))):
+        problem = f"Already invited: {', '.join(taken)}. A new invitation cancels the earlier link."
+        edit_forms.confirm_replacement(call, problem, f"/orgs/{found.name}/invitations")
     return await _invite_all(call, found, addresses)
 
 

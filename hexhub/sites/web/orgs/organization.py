@@ -6,14 +6,22 @@ Only members can view these pages. Changes require the `admin` role, which the d
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from cluster import View
+from cluster import Transaction, View
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import invitations, organizations, pending_members, permissions
+from hexhub.domain.accounts import (
+    invitations,
+    memberships,
+    organizations,
+    pending_members,
+    permissions,
+    users,
+)
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
@@ -24,7 +32,14 @@ from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.services.search import Query
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
+from hexhub.sites.web.common import (
+    api_key_forms,
+    audit_log,
+    edit_forms,
+    form_errors,
+    lockouts,
+    pages,
+)
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -46,6 +61,7 @@ PRESET_OF_MAY = {
     "admin": key_presets.ORG_ADMIN,
 }
 """The key form's `may` field predates `preset`. Any other value of it means `fetch`."""
+DELETED_POLICY = "this policy was deleted after you opened it. Submit the form again to create it"
 ADMINISTRATION = {"domain": "organization"}
 """The key permission to administer the organization that owns the key."""
 
@@ -162,6 +178,7 @@ async def _page(
         only_admin = own is not None and hub.members.is_only_administrator(view, own)
         expected = pending_members.all_of(view, found.name) if manages else []
         invited = invitations.pending(view, found.name, call.now) if manages else []
+    opened = _form(call, found, known)
     scope = ("organization", found.name)
     records = await audit_log.search(call, scope) if chosen == "audit" else None
     return pages.page(
@@ -182,11 +199,11 @@ async def _page(
         presets=api_key_forms.preset_options(key_presets.LABELS),
         error_message=error_message,
         errors=errors,
-        once=hub.new_token(),
         me=call.actor.name,
         created=created,
         policies=known,
-        form=form or _form(call, found, known),
+        form=form or opened,
+        stored=policy_form.fields(opened),
         severities=policies.SEVERITIES,
         reasons=policies.REASONS,
         actions=policies.ACTIONS,
@@ -205,7 +222,7 @@ async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
 
 def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.Form:
     """Return the policy form, prefilled if `?policy=` selects an existing policy."""
-    wanted = str(call.query.get("policy", ""))
+    wanted = str(call.parameter("policy") or "")
     return policy_form.from_policy(
         next((one for one in known if one.name == wanted), None), found.name
     )
@@ -266,6 +283,12 @@ async def change_member(call: Call) -> StreamResponse:
     left: list[str] = []
     try:
         if role:
+            with call.hub.store.view() as view:
+                current = memberships.manual_role(
+                    view, found.name, users.find_public(view, who).username
+                )
+            edit_forms.merge(call, {"role": current or role})
+            role = form_text(call, "role")
             member = await lockouts.transact(
                 call, organizations.set_role, call.origin, found.name, who, role, call.now
             )
@@ -299,21 +322,18 @@ async def create_key(call: Call) -> StreamResponse:
         return await _page(
             call, tab="keys", error_message="Choose an expiry from the list.", status=422
         )
+    secret = hub.new_secret()
     try:
-        wanted = _key_permissions(call, found.name)
-        secret, key = api_key_forms.idempotent_secret(call)
-        if key is None:
-            new_key = await hub.store.transact(
-                keys.create,
-                call.origin,
-                f"org:{found.name}",
-                form_text(call, "key"),
-                wanted,
-                call.now + timedelta(days=int(days)) if days else None,
-                hub.secret_hash(secret),
-                call.now,
-            )
-            key = new_key
+        key = await hub.store.transact(
+            keys.create,
+            call.origin,
+            f"org:{found.name}",
+            form_text(call, "key"),
+            _key_permissions(call, found.name),
+            call.now + timedelta(days=int(days)) if days else None,
+            hub.secret_hash(secret),
+            call.now,
+        )
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="key", resource="packages")
         return await _page(call, tab="keys", errors=errors, status=422)
@@ -359,15 +379,30 @@ async def change_administration(call: Call) -> StreamResponse:
 async def put_policy(call: Call) -> StreamResponse:
     """Create or change a policy."""
     found = _require_admin(call)
+    if "old" in call.body:
+        with call.hub.store.view() as view:
+            stored = _form(call, found, policies.all_of(view, found.name))
+        if stored.old:
+            edit_forms.merge(call, policy_form.fields(stored))
     form = policy_form.from_request(call, found.name)
-    try:
+
+    def save(tx: Transaction) -> None:
+        exists = any(each.name == form.name for each in policies.all_of(tx, found.name))
+        if exists != form.old:
+            raise Invalid({"name": "has already been taken" if exists else DELETED_POLICY})
         given = policy_form.to_api_input(form)
-        await call.hub.store.transact(
-            policies.put, call.origin, found.name, form.name, given, call.now
-        )
+        policies.put(tx, call.origin, found.name, form.name, given, call.now)
+
+    try:
+        await call.hub.store.transact(save)
     except Invalid as error:
-        error_message = policy_form.format_errors(error.errors)
-        return await _page(call, tab="policies", error_message=error_message, form=form, status=422)
+        errors = form_errors.field_messages(error.errors, name="policy")
+        if error.errors.get("name") == DELETED_POLICY:
+            form = replace(form, old=False)
+        message = "" if "policy" in errors else policy_form.format_errors(error.errors)
+        return await _page(
+            call, tab="policies", error_message=message, errors=errors, form=form, status=422
+        )
     return pages.redirect(f"/orgs/{found.name}?show=policies")
 
 

@@ -15,8 +15,15 @@ from hexhub.domain.publishing import reviewers, secret_scans
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization
-from hexhub.sites.web.common import form_errors, lockouts, pages, pending_approvals, retention_form
+from hexhub.schema import Organization, PublishingRules
+from hexhub.sites.web.common import (
+    edit_forms,
+    form_errors,
+    lockouts,
+    pages,
+    pending_approvals,
+    retention_form,
+)
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -41,6 +48,16 @@ APPROVALS = (
 NO_ERRORS: Mapping[str, str] = {}
 
 
+def _fields(rules: PublishingRules) -> edit_forms.Fields:
+    return {
+        "secret_scan": rules.secret_scan or "",
+        "secret_scan_ignore": "\n".join(rules.secret_scan_ignore),
+        "approvals": str(rules.approvals),
+        "require_ci_mapping": str(rules.require_ci_mapping).lower(),
+        "immutable_releases": str(rules.immutable_releases).lower(),
+    }
+
+
 async def _page(
     call: Call,
     found: Organization,
@@ -61,6 +78,7 @@ async def _page(
         status=status,
         **await organization_header.template_context(call, found),
         rules=rules,
+        stored=_fields(rules),
         secret_scans=(
             ("", f"Hub default ({usual.partition(':')[0].lower()})"),
             *SECRET_SCANS,
@@ -86,6 +104,8 @@ async def show(call: Call) -> StreamResponse:
 async def change(call: Call) -> StreamResponse:
     """Save the publishing rules."""
     found = require_organization_admin(call)
+    with call.hub.store.view() as view:
+        changed = edit_forms.merge(call, _fields(publishing_rules.get_rules(view, found.name)))
     given = {
         "secret_scan": form_text(call, "secret_scan") or None,
         "approvals": publishing_rules.parse_approvals(form_text(call, "approvals")),
@@ -96,6 +116,8 @@ async def change(call: Call) -> StreamResponse:
         )
     for name in {"require_ci_mapping", "immutable_releases"}.intersection(call.body):
         given[name] = form_text(call, name) == "true"
+    # Saving the unchanged form cancels the votes to lower the approvals.
+    given = {name: value for name, value in given.items() if name in (changed or {"approvals"})}
     try:
         rules = await lockouts.transact(
             call, publishing_rules.change, call.origin, found.name, "", given, call.now

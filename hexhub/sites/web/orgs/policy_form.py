@@ -12,6 +12,9 @@ from hexhub.sites.web.common.form_pipelines import form_text
 
 OVERRIDE = "each line needs an action, a package and optionally a requirement: “allow jason ~> 1.4”"
 COMMENT = " # "
+PUBLIC_ONLY = (
+    "a public policy covers only public packages: clear the rules for {}, or choose Private"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +67,19 @@ def _line(each: PolicyOverride) -> str:
     return f"{line}{COMMENT}{each.comment}" if each.comment else line
 
 
+def fields(form: Form) -> dict[str, str | None]:
+    """Return the values as a browser submits them."""
+    found: dict[str, str | None] = {"description": form.description, "visibility": form.visibility}
+    for part in form.parts:
+        values = {"cooldown": part.cooldown, "severity": part.severity, "overrides": part.overrides}
+        checks = {
+            f"retired:{word}": "on" if word in part.reasons else None
+            for word in policy_input.REASONS
+        }
+        found |= {f"{part.repository}:{name}": each for name, each in (values | checks).items()}
+    return found
+
+
 def from_request(call: Call, organization: str) -> Form:
     """Read the submitted form."""
 
@@ -90,17 +106,23 @@ def from_request(call: Call, organization: str) -> Form:
 def to_api_input(form: Form) -> policy_input.Given:
     """Convert the form to the API's policy format. Raises Invalid."""
     public = form.visibility == "public"
+    for part in form.parts:
+        if public and part.repository != PUBLIC and part != Part(part.repository):
+            raise Invalid({"visibility": PUBLIC_ONLY.format(part.repository)})
     return {
         "description": form.description,
         "visibility": form.visibility,
-        # A public policy applies only to the public repository.
         "repositories": [
             {
                 "repository": part.repository,
                 "cooldown": part.cooldown or None,
                 "advisory_min_severity": part.severity or None,
                 "retirement_reasons": list(part.reasons),
-                "overrides": [_override(line) for line in part.overrides.splitlines() if line],
+                "overrides": [
+                    _override(line)
+                    for line in part.overrides.splitlines()
+                    if line.partition("#")[0].strip()
+                ],
             }
             for part in form.parts
             if part.repository == PUBLIC or not public
@@ -109,11 +131,11 @@ def to_api_input(form: Form) -> policy_input.Given:
 
 
 def _override(line: str) -> policy_input.Given:
-    directive, _, comment = line.partition(COMMENT)
+    directive, _, comment = line.partition("#")
     match directive.split(maxsplit=2):
         case [action, package, *rest]:
             given: policy_input.Given = {"action": action.lower(), "package": package}
-            requirement = "".join(rest)
+            requirement = "".join(rest).strip()
             if (scope := policy_input.SCOPES.get(action.lower())) is not None:
                 given[scope], _, requirement = requirement.partition(" ")
             return given | {"requirement": requirement.strip(), "comment": comment.strip()}

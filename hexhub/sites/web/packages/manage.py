@@ -128,7 +128,7 @@ async def remove_publisher(call: Call) -> None:
 
 @routes.post(PATH + "/approvals", allow=RECENTLY_AUTHENTICATED)
 @_form_handler("approvals")
-async def approvals(call: Call) -> str:
+async def approvals(call: Call) -> str | None:
     """Set the number of required approvals, or vote to lower it."""
     given = {"approvals": publishing_rules.parse_approvals(form_text(call, "approvals"))}
     rules = await lockouts.transact(

@@ -17,9 +17,9 @@ from hexhub.http.routes import Routes
 from hexhub.schema import User
 from hexhub.schema.public_packages import ALLOW
 from hexhub.sites.web.common import browser_sessions, pages
-from hexhub.sites.web.common.form_pipelines import form_text
+from hexhub.sites.web.common.form_pipelines import form_text, link_pipeline
 
-routes = Routes(pages.web)
+routes = Routes(link_pipeline)
 
 
 def _check_token(call: Call) -> str:

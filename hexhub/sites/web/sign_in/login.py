@@ -177,13 +177,16 @@ async def _verify_code(call: Call, username: str, typed: str) -> str | None:
         factor = two_factor.enabled(view, username)
     if factor is None:
         return WRONG_CODE
-    step = otp.verify_code(call, factor, typed)
-    if step is not None:
-        fresh = await call.hub.store.transact(two_factor.use_time_step, username, step)
-        return None if fresh else USED_CODE
-    recovery = otp.recovery_hash(call.hub, typed)
-    known = await call.hub.store.transact(two_factor.use_recovery_code, username, recovery)
-    return None if known else WRONG_CODE
+    transact = call.hub.store.transact
+    if otp.is_recovery_code(call, factor, typed):
+        code_hash = otp.recovery_hash(call.hub, typed)
+        unused = await transact(
+            two_factor.use_recovery_code, call.origin, username, code_hash, call.now
+        )
+        return None if unused else WRONG_CODE
+    if (step := otp.verify_code(call, factor, typed)) is None:
+        return WRONG_CODE
+    return None if await transact(two_factor.use_time_step, username, step) else USED_CODE
 
 
 async def start_session(

@@ -18,10 +18,10 @@ from hexhub.http.routes import Routes
 from hexhub.schema import User
 from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
-from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text
+from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text, link_pipeline
 from hexhub.sites.web.sign_in import login
 
-routes = Routes(pages.web)
+routes = Routes(link_pipeline)
 """The key in these forms is a secret, so they need no session."""
 reset_routes = Routes(form_pipeline)
 

@@ -67,6 +67,33 @@ for (const form of document.querySelectorAll("form.theme")) {
   });
 }
 
+// Ignore a double click, whose second request would cancel the response to the first.
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (event.defaultPrevented || form.getAttribute("method") !== "post") return;
+  if (form.ariaBusy) return event.preventDefault();
+  form.ariaBusy = "true";
+  setTimeout(() => (form.ariaBusy = null), 5000); // a download leaves the page open
+});
+
+// A page from the back/forward cache sends new submissions, not repeats.
+addEventListener("pageshow", (event) => {
+  if (!event.persisted) return;
+  for (const form of document.forms) form.ariaBusy = null;
+  for (const input of document.querySelectorAll("input[name=once]")) input.value += "+";
+});
+
+// Show and focus the first error of a refused form.
+const refused = document.querySelector("main[data-submitted]");
+const problem = refused?.querySelector("[aria-invalid=true]") ?? refused?.querySelector(".wrong, .bad [role=alert]");
+if (problem) {
+  problem.closest("details")?.setAttribute("open", "");
+  problem.closest("[popover]")?.showPopover();
+  if (problem.tabIndex < 0) problem.tabIndex = -1;
+  problem.focus();
+  problem.scrollIntoView({ block: "center" });
+}
+
 // Show the local time on hover.
 for (const time of document.querySelectorAll("time[datetime]")) {
   const date = new Date(time.dateTime);
@@ -222,8 +249,29 @@ if (recent) {
 // Live updates: data-live is the event stream URL. Inside it, data-number takes text or [text, class],
 // and data-share a progress fraction. The page reloads when a job ends.
 for (const live of document.querySelectorAll("[data-live]")) {
-  const stream = new EventSource(live.dataset.live);
-  stream.addEventListener("message", (event) => {
+  const outdated = document.getElementById("outdated");
+  let stream, watchdog;
+  const watch = () => {
+    clearTimeout(watchdog);
+    if (outdated) watchdog = setTimeout(expire, 8000);
+  };
+  const expire = () => {
+    outdated.hidden = false;
+    for (const element of live.querySelectorAll(".good[data-number]")) {
+      element.classList.replace("good", "warn");
+      element.textContent = "Unknown";
+    }
+    connect(); // an EventSource does not retry after a load balancer's error page
+  };
+  const connect = () => {
+    stream?.close();
+    stream = new EventSource(live.dataset.live);
+    stream.addEventListener("message", update);
+    watch();
+  };
+  const update = (event) => {
+    if (outdated) outdated.hidden = true;
+    watch();
     const values = JSON.parse(event.data);
     for (const element of live.querySelectorAll("[data-number]")) {
       const value = values[element.dataset.number];
@@ -240,7 +288,8 @@ for (const live of document.querySelectorAll("[data-live]")) {
       stream.close();
       location.reload();
     }
-  });
+  };
+  connect();
 }
 
 // A data-refresh element is requested again, and only its changed children are replaced.

@@ -81,7 +81,6 @@ async def _page(
         created=created,
         may_set_up=user.admin,
         in_use=api_key_forms.format_usage(live, uses, call.now),
-        once=call.hub.new_token(),
     )
 
 
@@ -100,21 +99,19 @@ async def create(call: Call) -> StreamResponse:
     hub, days = call.hub, LIFETIMES.get(form_text(call, "days"))
     if form_text(call, "days") not in ("", *LIFETIMES):
         return pages.error(422, "Choose an expiry from the list.")
+    secret = hub.new_secret()
     try:
-        secret, key = api_key_forms.idempotent_secret(call)
-        if key is None:
-            new_key = await hub.store.transact(
-                keys.create,
-                call.origin,
-                f"user:{require_session(call)[0].username}",
-                form_text(call, "name"),
-                api_key_forms.confirmed(call, _permissions(call)),
-                call.now + timedelta(days=days) if days else None,
-                hub.secret_hash(secret),
-                call.now,
-                in_browser=True,
-            )
-            key = new_key
+        key = await hub.store.transact(
+            keys.create,
+            call.origin,
+            f"user:{require_session(call)[0].username}",
+            form_text(call, "name"),
+            api_key_forms.confirmed(call, _permissions(call)),
+            call.now + timedelta(days=days) if days else None,
+            hub.secret_hash(secret),
+            call.now,
+            in_browser=True,
+        )
     except Invalid as error:
         return await _page(call, error.errors, status=422)
     return await _page(call, {}, created=await api_key_forms.describe_created(call, key, secret))

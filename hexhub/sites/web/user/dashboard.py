@@ -12,8 +12,8 @@ from hexhub.errors import Errors, Invalid, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import OauthClient, SessionUse
-from hexhub.sites.web.common import audit_log, browser_sessions, pages
+from hexhub.schema import OauthClient, SessionUse, User
+from hexhub.sites.web.common import audit_log, browser_sessions, edit_forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -40,14 +40,21 @@ def _profile(call: Call, errors: Errors, status: int = 200) -> Response:
         status=status,
         user=user,
         services=accounts.HANDLES,
-        handles=accounts.handles(user),
+        stored=_profile_fields(user),
         errors=errors,
     )
+
+
+def _profile_fields(user: User) -> edit_forms.Fields:
+    handles = accounts.handles(user)
+    fields = {f"handle:{service}": handles.get(service, "") for service in accounts.HANDLES}
+    return fields | {"full_name": user.full_name or ""}
 
 
 @routes.post("/dashboard/profile", allow=SIGNED_IN)
 async def save_profile(call: Call) -> StreamResponse:
     """Change full name and handles."""
+    edit_forms.merge(call, _profile_fields(require_session(call)[0]))
     typed = {service: form_text(call, f"handle:{service}") for service in accounts.HANDLES}
     try:
         await call.hub.store.transact(

@@ -46,6 +46,8 @@ async def add(call: Call) -> StreamResponse:
     """Add an email address, and send a verification link if verification is required."""
     hub, user = call.hub, require_session(call)[0]
     address = form_text(call, "email").lower()
+    if any(each.address == address for each in user.emails):
+        return _page(call, {"email": "Your account already has this email address."}, 422)
     try:
         await hub.store.transact(
             emails.add,

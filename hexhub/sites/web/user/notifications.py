@@ -13,7 +13,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import User
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import edit_forms, pages
 from hexhub.sites.web.common.form_pipelines import SIGNED_IN, form_pipeline, require_session
 
 routes = Routes(form_pipeline)
@@ -42,13 +42,19 @@ async def show(call: Call) -> StreamResponse:
         "user/dashboard_mails.html",
         user=user,
         mails=MAILS,
+        stored=_fields(user),
         sends=call.hub.sender.enabled,
     )
+
+
+def _fields(user: User) -> edit_forms.Fields:
+    return {f"mail:{name}": None if name in user.muted else "on" for name in MAILS}
 
 
 @routes.post("/dashboard/notifications", allow=SIGNED_IN)
 async def save(call: Call) -> StreamResponse:
     """Save the notification preferences."""
+    edit_forms.merge(call, _fields(require_session(call)[0]))
     wanted = frozenset(name for name in mail_queue.OPTIONAL if f"mail:{name}" in call.body)
     await call.hub.store.transact(
         accounts.set_email_preferences,

@@ -155,13 +155,14 @@ async def rotate(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/security/off", allow=RECENTLY_AUTHENTICATED)
 async def turn_off(call: Call) -> StreamResponse:
-    """Verify a code and disable two-factor authentication."""
+    """Verify a code or a recovery code, and disable two-factor authentication."""
     user = require_session(call)[0]
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
     if factor is None:
         return pages.redirect(_status_page(call))
-    if not otp.matches(call, factor, form_text(call, "code")):
+    code = form_text(call, "code")
+    if not (otp.is_recovery_code(call, factor, code) or otp.matches(call, factor, code)):
         return pages.page(
             "user/dashboard_security.html",
             status=422,
