@@ -35,6 +35,8 @@ class User(Record, kw_only=True):
     """Whether any source suspends the account. Only `domain/core/suspension_state.py` writes it."""
     suspended_by: tuple[str, ...] = ()
     """The sources that suspend the account; read it with `suspension_state.sources`."""
+    was_suspended: bool = False
+    """Whether a `disabled` account retained its keys. Only for display."""
     deprovisioned_by: tuple[str, ...] = ()
     """The directory users whose suspension was withheld, because this was the last administrator."""
     muted: tuple[str, ...] = ()

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from datetime import datetime
-from itertools import islice
 
-from cluster import Transaction, View
+from msgspec.structs import replace
+
+from cluster import Transaction
 from hexhub.domain.accounts import offboarding, sessions, users
 from hexhub.domain.core import audit, audit_params, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.suspension_state import ADMINISTRATOR
 from hexhub.errors import Invalid
-from hexhub.schema import AuditRecord, Link, User
-
-RECORDS_READ = 100
+from hexhub.schema import Link, User
 
 
 def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
@@ -24,14 +23,6 @@ def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     if users.is_last_administrator(tx, user):
         raise Invalid({"username": users.LAST_ADMINISTRATOR.format("suspend")})
     return add(tx, origin, user.username, ADMINISTRATOR, now)
-
-
-def was_disabled(view: View, username: str) -> bool:
-    """Whether an inactive account was disabled rather than suspended. Only the audit log differs."""
-    for record in islice(view.find(AuditRecord, "user", username, reverse=True), RECORDS_READ):
-        if record.action == "user.suspend" or record.params.get("disabled"):
-            return record.action == "user.update"
-    return False
 
 
 def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
@@ -51,6 +42,7 @@ def add(tx: Transaction, origin: Origin, username: str, source: str, now: dateti
     current = suspension_state.sources(tx, user)
     if source in current:
         return user
+    user = user if current else replace(user, was_suspended=True)
     user = _change(tx, origin, user, current | {source}, now)
     if not current:
         sessions.terminate_all(tx, f"user:{user.username}", now)

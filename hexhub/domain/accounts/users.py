@@ -173,6 +173,7 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
         raise Invalid({"username": LAST_ADMINISTRATOR.format("disable")})
     _revoke_credentials(tx, user.username, now)
     sources = suspension_state.sources(tx, user) | {suspension_state.ADMINISTRATOR}
+    user = msgspec.structs.replace(user, was_suspended=False)
     user = _set_suspension(tx, origin, user, sources, now)
     offboarding.offboard(tx, origin, user.username, now)
     return user

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, TypeAlias
 
 from cluster import Transaction, View
@@ -258,7 +258,7 @@ def remove(
 def _describe(rule: Rule) -> list[str]:
     value = rule.value
     if rule.kind == "cooldown":
-        value = times.describe_duration(timedelta(seconds=int(value or 0)))
+        value = times.describe_duration(int(value or 0))
     settings = {rule.kind: value, "reason": rule.reason, "last day": rule.expires_on}
     return [f"{name} {each}" for name, each in settings.items() if each]
 

@@ -150,6 +150,6 @@ def test_email_notifications_are_configured_on_one_page(page: Page) -> None:
     page.click("nav[aria-label=Account] >> text=Notifications")
     page.uncheck("input[name='mail:advisory']")
     page.click("main form button:text-is('Save')")
-    expect(page.locator("[role=status]")).to_have_text("Saved.")
+    expect(page.locator("[role=status]")).to_have_text("Notifications saved.")
     expect(page.locator("input[name='mail:advisory']")).not_to_be_checked()
     expect(page.locator("input[name='mail:hook_off']")).to_be_checked()

@@ -71,11 +71,6 @@ def _render_users(
         }
         # Such a suspension has no effect without SSO.
         deleted = deleted_accounts.list_suspended(view) if call.hub.auth.sso.settings else []
-        disabled = {
-            user.username
-            for user in part
-            if user.disabled and suspension.was_disabled(view, user.username)
-        }
         in_use = {
             user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
             for user in part
@@ -86,7 +81,6 @@ def _render_users(
         deleted_shown=pipeline.PER_PAGE,
         source_labels=suspension_state.labels,
         in_use=in_use,
-        disabled=disabled,
         blocks=blocks,
         enrolled=enrolled,
         only_unenrolled=only_unenrolled,

@@ -48,7 +48,8 @@ APPROVALS = (
 NO_ERRORS: Mapping[str, str] = {}
 
 
-def _fields(rules: PublishingRules) -> edit_forms.Fields:
+def stored_fields(rules: PublishingRules) -> edit_forms.Fields:
+    """Return the rules as the forms show them."""
     return {
         "secret_scan": rules.secret_scan or "",
         "secret_scan_ignore": "\n".join(rules.secret_scan_ignore),
@@ -78,7 +79,7 @@ async def _page(
         status=status,
         **await organization_header.template_context(call, found),
         rules=rules,
-        stored=_fields(rules),
+        stored=stored_fields(rules),
         secret_scans=(
             ("", f"Hub default ({usual.partition(':')[0].lower()})"),
             *SECRET_SCANS,
@@ -105,7 +106,9 @@ async def change(call: Call) -> StreamResponse:
     """Save the publishing rules."""
     found = require_organization_admin(call)
     with call.hub.store.view() as view:
-        changed = edit_forms.merge(call, _fields(publishing_rules.get_rules(view, found.name)))
+        changed = edit_forms.merge(
+            call, stored_fields(publishing_rules.get_rules(view, found.name))
+        )
     given = {
         "secret_scan": form_text(call, "secret_scan") or None,
         "approvals": publishing_rules.parse_approvals(form_text(call, "approvals")),

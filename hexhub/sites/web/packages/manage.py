@@ -7,7 +7,7 @@ from functools import wraps
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import permissions, users
 from hexhub.domain.catalog import owners, publishing_rules
 from hexhub.domain.publishing import releases
 from hexhub.domain.trusted_publishing import publishers
@@ -17,6 +17,7 @@ from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import (
+    edit_forms,
     form_errors,
     lockouts,
     pages,
@@ -25,6 +26,7 @@ from hexhub.sites.web.common import (
     trusted_publishing_form,
 )
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
+from hexhub.sites.web.orgs import organization_publishing
 from hexhub.sites.web.packages import package
 
 routes = Routes(form_pipeline)
@@ -130,6 +132,7 @@ async def remove_publisher(call: Call) -> None:
 @_form_handler("approvals")
 async def approvals(call: Call) -> str | None:
     """Set the number of required approvals, or vote to lower it."""
+    _merge_rule(call, "approvals")
     given = {"approvals": publishing_rules.parse_approvals(form_text(call, "approvals"))}
     rules = await lockouts.transact(
         call, publishing_rules.change, call.origin, *_package_key(call), given, call.now
@@ -141,6 +144,7 @@ async def approvals(call: Call) -> str | None:
 @_form_handler("secret_scan_ignore")
 async def secret_scan_exemptions(call: Call) -> None:
     """Replace the package's secret scan exemptions."""
+    _merge_rule(call, "secret_scan_ignore")
     given = {
         "secret_scan_ignore": publishing_rules.parse_patterns(form_text(call, "secret_scan_ignore"))
     }
@@ -176,6 +180,13 @@ async def restrict(call: Call) -> None:
     await call.hub.store.transact(
         publishers.restrict, call.origin, *_package_key(call), only, call.now
     )
+
+
+def _merge_rule(call: Call, name: str) -> None:
+    with call.hub.store.view() as view:
+        permissions.require_owner(view, call.actor, *_package_key(call), "full")
+        rules = publishing_rules.get_rules(view, *_package_key(call))
+    edit_forms.merge(call, {name: organization_publishing.stored_fields(rules)[name]})
 
 
 def _require_account(call: Call, who: str) -> None:

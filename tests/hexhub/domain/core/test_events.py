@@ -260,7 +260,6 @@ NOT_CHANGES = {
     "tokens.revoke_presented": "a client signs out",
     "two_factor.begin": "counts once it is confirmed",
     "two_factor.use_time_step": "a step of signing in",
-    "two_factor.use_recovery_code": "a step of signing in",
     "missing_admins.notify_administrators": "mails about a change",
     "upstream_names.backfill_former": "derived from earlier changes",
     "upstream_names.delete_exception": "a part of a change",

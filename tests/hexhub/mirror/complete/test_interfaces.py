@@ -87,7 +87,7 @@ async def test_only_a_changed_field_changes_the_setting(world):
     outdated = await browser.get(path)
     await browser.send(path, path, complete="on")
     assert (await browser.submit(outdated, path, retry_attempts="2")).status == 303
-    assert (await browser.send(path, path, "complete", "complete_before")).status == 303
+    assert (await browser.send(path, path, "complete", "shown")).status == 303
     assert (await status(node)).state == "waiting"
     warning = await browser.send(path, path, complete="")
     assert ("deletes the files" in warning.text, (await status(node)).state) == (True, "waiting")

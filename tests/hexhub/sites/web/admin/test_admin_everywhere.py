@@ -14,7 +14,6 @@ from hexhub.backup.schedules.directory import DirectorySchedule
 from hexhub.domain.accounts import sessions
 from hexhub.domain.operations import jobs
 from hexhub.http import forwarding
-from hexhub.sites.web.common import flash
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.web.admin.cluster_members import running_member
 from tests.ports import free_ports
@@ -109,7 +108,7 @@ async def test_backup_forms_run_on_the_member_with_the_archive(
     sent = await there.submit(page, "/admin/backups/verify")
     job = (await there.get(sent.location)).text
     assert "<dd>a</dd>" in job
-    assert flash.DEFAULT not in job
+    assert "good flash" not in job
 
 
 async def test_a_forwarded_download_needs_a_recent_sign_in(

@@ -29,7 +29,7 @@ async def test_an_administrator_sets_a_quota_that_members_can_see(hub: TestHub) 
 
     rejected = await root.send(PAGE, ACTION, repository="acme", mebibytes="many", packages="")
     assert rejected.status == 422
-    await root.send(PAGE, ACTION, repository="acme", mebibytes="", packages="")
+    await root.send(f"{PAGE}?edit=acme", ACTION, mebibytes="", packages="")
     with hub.hub.store.view() as view:
         assert view.get(Quota, "acme") is None
         records = [row for row in view.scan(AuditRecord) if row.action.startswith("quota.")]

@@ -25,6 +25,7 @@ from tests.support import provider as providers
 PASSWORD = "a good password"
 NOT_SAVED = "Your change is not saved yet"
 ROUTES = {route.pattern: route for route in web.routes() if route.method == "POST"}
+IDENTITY = ("csrf", "once", "account", "origin_page")
 M, P, ORG = "/manage/{repository}/{name}", "/admin/packages/{repository}/{name}", "/orgs/{name}"
 
 
@@ -66,13 +67,12 @@ CASES = {
     "retry email": Case("/admin/outgoing-email/again", "moment={mail.moment}&to={mail.to}&n={mail.n}", "mail.retry", after=("member",)),
     "any owner": Case(P + "/owner", "who=tomas", "owner.add", "who=nobody"),
     "remove package": Case(P + "/remove", "confirm=ledger&reason=leak", "package.remove", "confirm=other"),
-    "public": Case("/admin/repositories/public-packages", "choice=refuse", "public_packages.set"),
+    "public": Case("/admin/repositories/public-packages", "choice=refuse", "public_packages.refuse"),
     "quota": Case("/admin/repositories/quota", "repository=acme&mebibytes=5&packages=7", "quota.set", "packages=x"),
     "rule": Case("/admin/rules/new", "kind=deny&pattern=left_pad&reason=old", "rule.add", "pattern=A B"),
     "remove rule": Case("/admin/rules/remove", "id=deny left_pad", "rule.remove", after=("rule",)),
     "scan": Case("/admin/secrets/scan"),
-    "source": Case("/admin/sources", "url=https://git.example.org/acme", "source.allow", "url=nowhere"),
-    "evict source": Case("/admin/sources/evict", "url=https://git.example.org/acme", after=("source",)),
+    "source": Case("/admin/sources", "url=https://git.example.org/acme", "source.add", "url=nowhere"),
     "remove source": Case("/admin/sources/remove", "url=https://git.example.org/acme", "source.remove", after=("source",)),
     "exempt": Case("/admin/sso/exempt", "username=tomas", "sso.exempt", "username=nobody"),
     "unexempt": Case("/admin/sso/exempt/remove", "username=tomas", "sso.unexempt", after=("exempt",)),
@@ -83,7 +83,7 @@ CASES = {
     "test storage": Case("/admin/storage/test"),
     "upstream": Case("/admin/upstream", "complete=off&paused=on&quota=5G", "mirror.settings", "quota=big"),
     "test upstream": Case("/admin/upstream/test"),
-    "user": Case("/admin/users/new", "username=nora&email=nora@example.org", "user.create password.reset.init", "email=nora"),
+    "user": Case("/admin/users/new", "username=nora&email=nora@example.org", "user.create email.add email.primary email.public password.reset.init", "email=nora"),
     "suspend": user("suspend", "user.suspend"),
     "resume": user("resume", "user.resume", after=("suspend",)),
     "disable": user("disable", "user.update"),
@@ -96,13 +96,13 @@ CASES = {
     "test vendor": Case("/admin/vendors/{name}/test", after=("vendor",), path={"name": "oban"}),
     "remove vendor": Case("/admin/vendors/{name}/remove", "", "upstream.remove", "", ("vendor",), {"name": "oban"}),
     "hub webhook": Case("/admin/webhooks", HOOK, "hook.add", "url=nowhere"),
-    "rotate": Case("/admin/webhooks/{id}", "act=secret", "hook.secret", after=("hub webhook",)),
+    "rotate": Case("/admin/webhooks/{id}", "act=secret", "hook.change", after=("hub webhook",)),
     "email": Case("/dashboard/emails", "email=ada@example.com", "email.add", "email=ada@example.org"),
     "remove email": Case("/dashboard/emails/{action}", "email=ada@example.com", "email.remove", "", ("email",), {"action": "remove"}),
     "key": Case("/dashboard/keys", "name=laptop&api=read", "key.generate", "name="),
     "revoke key": Case("/dashboard/keys/revoke", "name=laptop", "key.remove", after=("key",)),
     "revoke keys": Case("/dashboard/keys/revoke-all", "", "key.remove"),
-    "notifications": Case("/dashboard/notifications", "mail:advisory=on", "user.update"),
+    "notifications": Case("/dashboard/notifications", "mail:advisory=on", "email.options"),
     "password": Case("/dashboard/password", f"current={PASSWORD}&password=another password", "password.update", "password=short"),
     "profile": Case("/dashboard/profile", "full_name=Ada L&handle:GitHub=ada", "user.update", "handle:GitHub=@ada"),
     "begin": Case("/dashboard/security/begin", "", ""),
@@ -111,7 +111,7 @@ CASES = {
     "disable 2FA": Case("/dashboard/security/off", "code={code}", "security.update", "code=1", ("enable 2FA",)),
     "sessions": Case("/dashboard/sessions/revoke", "", "session.revoke_all"),
     "follow": Case("/follow/{repository}/{name}", "kind=feed", "key.generate"),
-    "approvals": Case(M + "/approvals", "approvals=1&confirm_lockout=yes", "publishing.rules", "approvals=2"),
+    "approvals": Case(M + "/approvals", "approvals=1&confirm_lockout=yes", "publishing.change", "approvals=2"),
     "owner": Case(M + "/owner", "who=tomas&level=maintainer", "owner.add", "who=nobody"),
     "disown": Case(M + "/disown", "who=tomas", "owner.remove", after=("owner",)),
     "publisher": Case(M + "/publisher", CI, "publisher.add", "sources=a b"),
@@ -120,18 +120,18 @@ CASES = {
     "retention": Case(M + "/retention", "keep=7&keep_days=2w&only=all&act=save", "retention.set", "keep_days=two weeks"),
     "retire": Case(M + "/retire", "version=1.0.0&reason=security&message=Leak", "release.retire", "message=" + "x" * 200),
     "unretire": Case(M + "/unretire", "version=1.0.0", "release.unretire", after=("retire",)),
-    "exemptions": Case(M + "/secret-scan", "secret_scan_ignore=test/**", "publishing.rules", "secret_scan_ignore=" + "x" * 999),
+    "exemptions": Case(M + "/secret-scan", "secret_scan_ignore=test/**", "publishing.change", "secret_scan_ignore=" + "x" * 999),
     "organization": Case("/orgs", "name=north", "organization.create", "name=acme"),
     "invite": Case(ORG + "/invitations", "email=nora@example.org&role=write", "organization.invite", "email="),
     "organization key": Case(ORG + "/keys", "key=ci&preset=fetch&days=30", "key.generate", "key="),
-    "administration": Case(ORG + "/keys/administration", "key=ci&may=yes", "key.update", after=("organization key",)),
+    "administration": Case(ORG + "/keys/administration", "key=ci&may=yes", "key.grant", after=("organization key",)),
     "revoke organization key": Case(ORG + "/keys/revoke", "key=ci", "key.remove", after=("organization key",)),
     "member": Case(ORG + "/members", "who=lena&role=write", "organization.member.add", "who=nobody"),
     "remove member": Case(ORG + "/members/{who}", "role=", "organization.member.remove"),
     "policy": Case(ORG + "/policies", "policy=strict&visibility=private&hexpm:cooldown=7d", "policy.create", "hexpm:cooldown=soon"),
     "delete policy": Case(ORG + "/policies/delete", "policy=strict", "policy.delete", after=("policy",)),
     "new publisher": Case(ORG + "/publishers", CI + "&package=search", "publisher.add", "sources=a b"),
-    "publishing": Case(ORG + "/publishing", "secret_scan=block&approvals=0", "publishing.rules", "approvals=2"),
+    "publishing": Case(ORG + "/publishing", "secret_scan=block&approvals=0", "publishing.change", "approvals=2"),
     "all retention": Case(ORG + "/publishing/retention", "keep=7&keep_days=2w&only=all&act=save", "retention.set", "keep_days=two weeks"),
     "webhook": Case(ORG + "/webhooks", HOOK, "hook.add", "url=nowhere"),
     "remove webhook": Case(ORG + "/webhooks/{id}", "act=remove", "hook.remove", after=("webhook",)),
@@ -142,7 +142,7 @@ WITHOUT_SUBJECT = {
     *("/dashboard/delete", "/dashboard/sso/unlink", "/dashboard/sessions/{session}/revoke"),
     *("/dashboard/keys/tokens/{token}/revoke", "/staged/{repository}/{name}/{version}"),
     *(M + "/restore", ORG + "/publishing/restore", ORG + "/projects", ORG + "/projects/{project}"),
-    *("/oauth/authorize", "/oauth/device", "/oauth/device/authorize"),
+    *("/admin/sources/evict", "/oauth/authorize", "/oauth/device", "/oauth/device/authorize"),
 }
 """Forms that are submitted only up to their handler, which needs an item that this hub lacks."""
 SIGN_IN_STEPS = {
@@ -182,7 +182,9 @@ class Administrator(Browser):
 
     def actions(self):
         found = (row.action for row in self.rows(AuditRecord) if row.by == "user:ada")
-        return Counter(action for action in found if action != "session.create")
+        return Counter(
+            action for action in found if action not in ("session.create", "session.revoke")
+        )
 
     async def fill(self, case, more=""):
         tables = {"hook": Hook, "mail": Mail, "publisher": Publisher}
@@ -199,7 +201,7 @@ class Administrator(Browser):
         path = {"repository": "acme", "name": name, "who": "tomas", **path}
         url = case.pattern.format(id=known["hook"].id if known["hook"] else "1", **path)
         hidden = (await self.get("/orgs")).form("/orgs").fields
-        return url, {name: hidden[name] for name in ("csrf", "once", "account")} | fields
+        return url, {name: hidden[name] for name in IDENTITY} | fields
 
     async def prepare(self, case):
         for each in map(CASES.get, case.after):
@@ -232,7 +234,7 @@ async def ada(tmp_path, upstream_keys):
             "hexhub_backup_dir": str(tmp_path / "backups"),
             "hexhub_backup_passphrase": "a passphrase for backups",
         }
-        async with with_vendor(tmp_path / "hub", upstream_keys[1], **settings) as world:
+        async with with_vendor(tmp_path / "hub", upstream_keys[0], **settings) as world:
             hub = world.hub
             person = await hub.user("ada", password=PASSWORD, admin=True)
             await hub.user("tomas")
@@ -273,9 +275,7 @@ async def test_a_form_takes_effect_once(ada, name):
         assert len(ada.rows(SpentToken)) == spent
         assert re.search(r'aria-invalid="true"|banner bad', refused.text)
         unshown = {
-            "csrf",
-            "once",
-            "account",
+            *IDENTITY,
             "confirm",
             "confirm_lockout",
             *interrupted_forms.SECRETS,

@@ -13,7 +13,7 @@ from tests.hexhub.packages import package
 PASSWORD = "a good password"
 PUBLISHING = "/orgs/acme/publishing"
 MANAGE = "/manage/acme/ledger"
-SAVED = 'role="status">Saved.'
+SAVED = 'role="status">Publishing rules saved.'
 
 
 async def sign_in(hub, name):

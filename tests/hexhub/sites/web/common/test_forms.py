@@ -70,7 +70,10 @@ async def test_resubmitting_the_key_form_returns_the_same_key(
     other = await browser.post("/dashboard/keys", fields | {"name": "ci"})
     assert secrets[0] not in other.text
     await browser.post("/dashboard/keys/revoke", {"csrf": form["csrf"], "name": "laptop"})
-    assert (await browser.post("/dashboard/keys", fields)).status == 422
+    await browser.post("/dashboard/keys", fields)
+    assert [
+        key["name"] for key in (await mara.get("/api/keys")).value if "lap" in key["name"]
+    ] == []
 
 
 async def test_the_only_organization_administrator_cannot_leave(

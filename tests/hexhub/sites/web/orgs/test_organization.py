@@ -101,7 +101,7 @@ async def test_the_policy_form_shows_errors_and_retains_input(
     hub: TestHub, browser: Browser
 ) -> None:
     for invalid, message in (
-        ({"policy": "no"}, "name: has invalid format"),
+        ({"policy": "no"}, 'id="policy-wrong"'),
         ({"hexpm__cooldown": "soon"}, "cooldown: must be 0, or a number and d, w or mo"),
         ({"hexpm__overrides": "jason"}, "exceptions: each line needs an action, a package"),
         ({"hexpm__overrides": "allow jason nonsense"}, "exceptions: requirement: is invalid"),

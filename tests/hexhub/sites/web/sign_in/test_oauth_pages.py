@@ -158,7 +158,7 @@ async def test_a_used_or_expired_user_code_is_rejected(hub: TestHub, browser: Br
     authorization, late = await device(hub), await device(hub)
     page = await _consent(browser, authorization)
     await browser.submit(page, "/oauth/device/authorize", decision="approve")
-    again = await browser.submit(page, "/oauth/device/authorize", decision="approve")
+    again = await browser.submit(page, "/oauth/device/authorize", decision="approve", once="new")
     assert again.status == 404
     hub.clock.ahead = timedelta(seconds=601)
     response = await browser.send("/oauth/device", "/oauth/device", user_code=late["user_code"])

@@ -91,7 +91,8 @@ async def test_the_link_of_the_operator_signs_in_once(hub, browser):
     assert "lena" in (await browser.get("/dashboard")).text
     assert (await browser.get("/dashboard/delete")).status == 200
     assert (await Browser(hub).get(address)).status == 404
-    assert (await Browser(hub).submit(page, "/login/link")).status == 403
+    assert (await Browser(hub).submit(page, "/login/link")).location == "/login"
+    assert (await Browser(hub).submit(page, "/login/link", once="new")).status == 403
     # It takes the place of the password, not of the second factor.
     secret = await second_factor(hub, "lena")
     other = Browser(hub)

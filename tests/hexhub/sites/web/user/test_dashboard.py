@@ -476,7 +476,7 @@ async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     assert actions[1] not in (await browser.get("/dashboard/keys")).text
     newest = (await mara.get("/api/users/me/audit-logs")).value[0]
     assert (newest["action"], newest["params"]["key"]) == ("token.revoke", "test-2")
-    assert (await browser.submit(page, actions[1])).status == 404, "only once"
+    assert (await browser.submit(page, actions[1], once="new")).status == 404, "only once"
 
     hub.clock.ahead += timedelta(minutes=31)
     assert "Access tokens" not in (await browser.get("/dashboard/keys")).text

@@ -61,7 +61,7 @@ async def test_the_notifications_page_saves_muted_emails(hub: TestHub) -> None:
     await browser.sign_in("mara", PASSWORD)
     page = await browser.get("/dashboard/notifications")
     assert page.form("/dashboard/notifications").fields.keys() == {
-        "csrf",
+        *("csrf", "once", "account", "origin_page", "shown"),
         *(f"mail:{name}" for name in MAILS),
     }
 

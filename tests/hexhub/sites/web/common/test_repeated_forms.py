@@ -1,0 +1,145 @@
+"""Repeated sign-in steps, interrupted forms of other accounts, and recovery codes."""
+
+import asyncio
+import re
+
+import pytest
+
+from hexhub.domain.accounts import suspension, two_factor
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.http import otp
+from hexhub.schema import AuditRecord, Session, TwoFactor
+from hexhub.sites.web.common import interrupted_forms
+from tests.hexhub import grants
+from tests.hexhub.browser import Browser
+from tests.hexhub.sites.web.orgs import invitation_links
+
+PASSWORD = "a good password"
+NEW = {"username": "nia", "email": "nia@example.org", "password": PASSWORD}
+NOT_SAVED = "Your change is not saved yet"
+CODES = [f"aaaa-bbbb-ccc{letter}" for letter in "abcdefgh"]
+
+
+def rows(hub, table):
+    with hub.hub.store.view() as view:
+        return list(view.scan(table))
+
+
+async def signed_in(hub, name="mara", **more):
+    await hub.user(name, password=PASSWORD, **more)
+    browser = Browser(hub)
+    await browser.sign_in(name, PASSWORD)
+    return browser
+
+
+async def enroll(hub):
+    secret = await grants.second_factor(hub, "mara")
+    hashes = tuple(otp.recovery_hash(hub.hub, each) for each in CODES)
+    await hub.hub.store.transact(
+        two_factor.rotate_recovery_codes, OPERATOR, "mara", hashes, hub.hub.now()
+    )
+    return secret
+
+
+async def password_link(root, name):
+    page = await root.send("/admin/users", f"/admin/users/{name}/link")
+    return re.search(r"/password/new\?[^<\s]*", page.text)[0].replace("&amp;", "&")
+
+
+@pytest.mark.parametrize(
+    "action", ["/first-run", "/invitation", "/login/code", "/password/new", "/signup"]
+)
+async def test_a_repeated_sign_in_step_creates_one_session(hub, action):
+    browser, fields = Browser(hub), NEW
+    object.__setattr__(hub.hub, "registration_open", True)
+    if action == "/first-run":
+        page = await browser.get(f"/first-run?token={hub.hub.first_run_token}")
+    elif action == "/invitation":
+        await hub.organization("acme", await hub.user("mara"))
+        page = await browser.get(await invitation_links.link_for(hub))
+    elif action == "/login/code":
+        await hub.user("mara", password=PASSWORD)
+        fields = {"code": grants.code(hub, await enroll(hub))}
+        page = await browser.sign_in("mara", PASSWORD)
+    elif action == "/password/new":
+        page = await browser.get(await password_link(await signed_in(hub, admin=True), "mara"))
+    else:
+        page = await browser.get(action)
+    twin, before = Browser(hub), set(rows(hub, Session))
+    twin.cookies = dict(browser.cookies)
+    first, second = await asyncio.gather(
+        *(each.submit(page, action, **fields) for each in (browser, twin))
+    )
+    if "hexhub" in twin.cookies:
+        browser, twin, first, second = twin, browser, second, first
+    assert (first.status, second.location, "hexhub" in twin.cookies) == (303, "/login", False)
+    assert "already submitted" in (await twin.get("/login")).text
+    assert (await browser.submit(page, action, **fields)).location == "/dashboard"
+    assert len(set(rows(hub, Session)) - before) == 1
+
+
+async def test_a_secret_cannot_be_reloaded_after_a_sign_out(hub):
+    browser = await signed_in(hub)
+    page, cookies = await browser.get("/dashboard/keys"), dict(browser.cookies)
+    assert (await browser.submit(page, "/dashboard/keys", name="ci", api="read")).status == 200
+    await browser.submit(page, "/logout")
+    assert (await browser.submit(page, "/logout")).location == "/login"
+    browser.cookies = cookies
+    again = await browser.submit(page, "/dashboard/keys", name="ci", api="read")
+    assert again.location == "/login"
+    assert interrupted_forms.COOKIE not in browser.cookies
+
+
+async def test_an_interrupted_form_is_not_offered_to_another_account(hub):
+    browser = await signed_in(hub)
+    await hub.user("tomas", password=PASSWORD)
+    page, cookies = await browser.get("/orgs"), dict(browser.cookies)
+    await browser.submit(page, "/logout")
+    browser.cookies = cookies
+    await browser.submit(page, "/orgs", name="north")
+    await browser.sign_in("tomas", PASSWORD)
+    assert "north" not in (await browser.get("/orgs")).text
+    assert interrupted_forms.COOKIE not in browser.cookies
+
+
+async def test_every_tab_is_offered_again_and_a_large_form_is_reported(hub):
+    browser = await signed_in(hub, admin=True)
+    page = await browser.get("/admin/names")
+    hub.clock.advance(3601)
+    large = "".join(hub.hub.new_token() for _ in range(200))
+    await browser.submit(page, "/admin/names/allow", name=large)
+    for pattern in ("one_*", "two_*", "two_*"):
+        prompt = await browser.submit(page, "/admin/names/reserve", pattern=pattern)
+    assert "one_" not in browser.cookies[interrupted_forms.COOKIE]
+    done = await browser.send(prompt.location, "/login/confirm", password=PASSWORD)
+    text = (await browser.get(done.location)).text
+    assert (text.count(NOT_SAVED), text.count("submit it again")) == (3, 1)
+    assert "one_*" in text
+
+
+async def test_recovery_codes_replace_a_lost_phone(hub):
+    await hub.user("mara", password=PASSWORD)
+    await enroll(hub)
+    for code in CODES[:-1]:  # more than the limit of failed attempts
+        browser = Browser(hub)
+        page = await browser.sign_in("mara", PASSWORD)
+        assert 'inputmode="numeric"' not in page.text
+        assert (
+            await browser.submit(page, "/login/code", code=code.replace("-", " "))
+        ).status == 303
+    used = [row for row in rows(hub, AuditRecord) if row.action == "security.use_recovery_code"]
+    assert [row.user for row in used] == ["mara"] * 7
+    for code, status in ((CODES[0], 422), (CODES[-1], 303)):
+        page = await browser.send("/dashboard/security", "/dashboard/security/off", code=code)
+        assert page.status == status
+    assert rows(hub, TwoFactor) == []
+
+
+async def test_only_an_administrator_cancels_a_password_link(hub):
+    root = await signed_in(hub, admin=True)
+    await hub.user("tomas")
+    link = await password_link(root, "tomas")
+    await Browser(hub).send("/password/reset", "/password/reset", username="tomas")
+    assert (await Browser(hub).get(link)).status == 200
+    await hub.hub.store.transact(suspension.suspend, OPERATOR, "tomas", hub.hub.now())
+    assert "is suspended" in (await Browser(hub).get(await password_link(root, "tomas"))).text
