@@ -87,10 +87,9 @@ def double_click(page, selector):
     button = page.locator(selector)
     button.scroll_into_view_if_needed()
     box = button.bounding_box()
-    with page.expect_navigation():
-        page.mouse.click(box["x"] + 9, box["y"] + 9)
-        page.wait_for_timeout(DOUBLE_CLICK_MS)
-        page.mouse.click(box["x"] + 9, box["y"] + 9)
+    page.mouse.click(box["x"] + 9, box["y"] + 9)
+    page.wait_for_timeout(DOUBLE_CLICK_MS)
+    page.mouse.click(box["x"] + 9, box["y"] + 9)
 
 
 @pytest.mark.parametrize("has_scripts", [True, False])

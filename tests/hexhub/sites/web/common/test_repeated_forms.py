@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.http import otp
 from hexhub.schema import AuditRecord, Session, TwoFactor
 from hexhub.sites.web.common import interrupted_forms
-from tests.hexhub import grants
+from tests.hexhub import grants, hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.web.orgs import invitation_links
 
@@ -18,6 +18,13 @@ PASSWORD = "a good password"
 NEW = {"username": "nia", "email": "nia@example.org", "password": PASSWORD}
 NOT_SAVED = "Your change is not saved yet"
 CODES = [f"aaaa-bbbb-ccc{letter}" for letter in "abcdefgh"]
+
+
+@pytest.fixture
+async def hub(tmp_path):
+    async with hubs.running(tmp_path, registration="open") as running:
+        yield running
+        assert not running.faults, running.faults[0]
 
 
 def rows(hub, table):
@@ -51,7 +58,6 @@ async def password_link(root, name):
 )
 async def test_a_repeated_sign_in_step_creates_one_session(hub, action):
     browser, fields = Browser(hub), NEW
-    object.__setattr__(hub.hub, "registration_open", True)
     if action == "/first-run":
         page = await browser.get(f"/first-run?token={hub.hub.first_run_token}")
     elif action == "/invitation":
