@@ -203,9 +203,7 @@ async def test_the_quota_and_retention_forms_accept_units(hub):
     await hub.organization("acme", await hub.user("root", password=password, admin=True))
     browser = Browser(hub)
     await browser.sign_in("root", password)
-    set_quota = partial(
-        browser.send, "/admin/repositories", "/admin/repositories/quota", repository="acme"
-    )
+    set_quota = partial(browser.send, "/admin/repositories?edit=acme", "/admin/repositories/quota")
     set_retention = partial(
         browser.send,
         "/orgs/acme/publishing",

@@ -33,7 +33,14 @@ def count_usage(view: View, repository: str) -> tuple[int, int]:
 
 
 def put(
-    tx: Transaction, origin: Origin, repository: str, size: object, packages: object, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    size: object,
+    packages: object,
+    now: datetime,
+    *,
+    quiet: bool = False,
 ) -> Quota:
     """Set a repository's limits (None: unlimited). Existing packages are not affected.
 
@@ -60,7 +67,7 @@ def put(
         updated_at=now,
     )
     before, item = tx.get(Quota, repository), f"the quota of {repository}"
-    change_notices.note_replaced(tx, item, _describe, before, quota)
+    change_notices.note_replaced(tx, item, _describe, None if quiet else before, quota)
     tx.put(quota)
     if (repository, packages) == (PUBLIC, 0) and cluster_version.is_migrated(tx):
         public_packages.put(tx, origin, REFUSE, now)

@@ -115,7 +115,10 @@ def add(tx: Transaction, entry: ChangeNotice | Lookup) -> None:
 def note_replaced(
     tx: Transaction, item: str, describe: Callable[[T], Iterable[str]], before: T | None, after: T
 ) -> None:
-    """Report the settings that an item loses when it is replaced. `describe` lists them."""
+    """Report the settings that an item loses when it is replaced. `describe` lists them.
+
+    hub.yaml passes `quiet` to the callers, because its plan already lists each change.
+    """
     retained = set(describe(after))
     lost = [each for each in describe(before) if each not in retained] if before else []
     if lost:

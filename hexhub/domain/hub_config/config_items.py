@@ -227,7 +227,7 @@ def _quotas(view: View) -> Iterator[tuple[Name, Any]]:
 
 
 def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now)
+    quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now, quiet=True)
 
 
 def convert_zero_quota(view: View, wanted: dict[str, Parts]) -> dict[str, Parts]:
@@ -249,7 +249,7 @@ def _rules(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
 
 
 def _put_rule(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    release_rules.add(tx, origin, release_rules.parse_rule(value, now, name[0]))
+    release_rules.add(tx, origin, release_rules.parse_rule(value, now, name[0]), quiet=True)
 
 
 def _remove_rule(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
@@ -518,7 +518,9 @@ KINDS = (
     Kind(
         "policy",
         _policies,
-        lambda tx, origin, name, value, now: policies.put(tx, origin, name[0], name[1], value, now),
+        lambda tx, origin, name, value, now: policies.put(
+            tx, origin, name[0], name[1], value, now, quiet=True
+        ),
         lambda tx, origin, name, now: policies.delete(tx, origin, name[0], name[1], now),
         near=lambda view, name: _policies(view, *name),
     ),

@@ -46,7 +46,14 @@ def all_of(view: View, organization: str) -> list[Policy]:
 
 
 def put(
-    tx: Transaction, origin: Origin, organization: str, name: str, given: Given, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    organization: str,
+    name: str,
+    given: Given,
+    now: datetime,
+    *,
+    quiet: bool = False,
 ) -> Policy:
     """Create or replace a policy. Raises Invalid."""
     organizations.find(tx, organization)
@@ -65,7 +72,9 @@ def put(
         created_at=before.created_at if before else now,
         updated_at=now,
     )
-    change_notices.note_replaced(tx, f"the policy {name}", _describe, before, policy)
+    change_notices.note_replaced(
+        tx, f"the policy {name}", _describe, None if quiet else before, policy
+    )
     tx.put(policy)
     action = "policy.update" if before else "policy.create"
     audit.record(tx, origin, action, _params(policy), now, organization=organization)

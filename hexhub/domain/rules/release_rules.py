@@ -228,13 +228,13 @@ def suggest(view: View, id: str) -> list[str]:
     ]
 
 
-def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
+def add(tx: Transaction, origin: Origin, rule: Rule, *, quiet: bool = False) -> Rule:
     """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
     require_repository(tx, rule.repository)
     if tx.get(NamedUpstream, rule.repository) is not None and rule.kind != "deny":
         raise NotFound(f"{rule.repository} is a vendor repository, which has only deny rules")
     before, item = tx.get(Rule, rule.repository, rule.id), f"the rule '{rule.id}'"
-    change_notices.note_replaced(tx, item, _describe, before, rule)
+    change_notices.note_replaced(tx, item, _describe, None if quiet else before, rule)
     tx.put(rule)
     if rule.kind not in rule_names.ALLOWING:
         revocations.mark_block(tx, rule.repository)

@@ -68,10 +68,11 @@ async def allow(call: Call) -> StreamResponse:
             upstream_names.check_exception(view, repository, name, wins or "own")
             taken = view.get(AllowedName, name, repository)
         wins = wins or await name_changes.default_winner(hub, repository, name)
-        if taken is not None and taken.wins != wins:
+        withheld = name_changes.withheld_by_exception(hub, repository, name, wins)
+        _confirm_withheld(call, withheld)
+        if taken is not None and taken.wins != wins and not withheld:
             problem = f"{repository}/{name} already has an exception, for the {taken.wins} package."
             edit_forms.confirm_replacement(call, problem, "/admin/names")
-        _confirm_withheld(call, name_changes.withheld_by_exception(hub, repository, name, wins))
         await hub.store.transact(
             upstream_names.allow, call.origin, repository, name, wins, call.now
         )

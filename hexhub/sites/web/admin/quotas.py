@@ -31,9 +31,20 @@ def stored_fields(call: Call, repository: str) -> edit_forms.Fields:
 async def put(call: Call) -> str:
     """Set a quota, or remove it if both limits are blank. Returns the outcome. Raises Invalid."""
     repository = form_text(call, "repository")
-    if not edit_forms.merge(call, stored_fields(call, repository)) and "edit" not in call.body:
-        raise Invalid({"mebibytes": "enter a size or a number of packages"})
+    stored = stored_fields(call, repository)
+    if "edit" in call.body:
+        edit_forms.merge(call, stored)
     size, packages = _size(call), _number(call, "packages")
+    if "edit" not in call.body:
+        if size is None and packages is None:
+            raise Invalid({"mebibytes": "enter a size or a number of packages"})
+        if any(
+            value and form_text(call, name) not in ("", value) for name, value in stored.items()
+        ):
+            existing = f"/admin/repositories?edit={repository}#quota"
+            edit_forms.confirm_replacement(call, f"{repository} already has a quota.", existing)
+        call.body = dict(stored) | {name: value for name, value in call.body.items() if value}
+        size, packages = _size(call), _number(call, "packages")
     is_removal = size is None and packages is None
     try:
         if is_removal:

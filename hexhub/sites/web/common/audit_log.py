@@ -66,6 +66,13 @@ class Filter:
             return False
         # The target omits the public repository, which `hexpm/NAME` needs.
         identity = record.credential or "", record.key_name or "", audit_values.package(record)
+        # A rule's record names the repository apart from its packages.
+        repository, _, name = self.q.partition("/")
+        if (
+            record.params.get("repository") == repository
+            and name in str(record.params.get("rule", "")).split()
+        ):
+            return True
         return not self.q or any(
             self.q in each.lower() for each in (*_cells(record)[1:], *identity)
         )

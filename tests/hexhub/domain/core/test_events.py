@@ -258,6 +258,7 @@ NOT_CHANGES = {
     "tokens.refresh": "a step of signing in",
     "tokens.revoke": "follows from a change",
     "tokens.revoke_presented": "a client signs out",
+    "form_submissions.spend": "a part of a change",
     "two_factor.begin": "counts once it is confirmed",
     "two_factor.use_time_step": "a step of signing in",
     "missing_admins.notify_administrators": "mails about a change",

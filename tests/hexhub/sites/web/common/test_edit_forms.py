@@ -89,6 +89,16 @@ async def test_a_quota_retains_its_other_limit(hub, browser):
     fields = (await browser.get(f"{REPOSITORIES}?edit=acme")).form(QUOTA).fields
     assert (fields["mebibytes"], fields["packages"]) == ("2", "7")
     assert (await browser.send(REPOSITORIES, QUOTA, repository="acne")).status == 422
+    taken = await browser.send(REPOSITORIES, QUOTA, repository="acme", packages="9")
+    assert "already has a quota" in taken.text
+    await browser.submit(taken, QUOTA)
+    assert [(row.bytes, row.packages) for row in rows(hub, Quota)] == [(2 * 2**20, 9)]
+
+
+async def test_the_audit_search_finds_a_rule_by_its_full_package_name(browser):
+    await browser.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="acme/invoices")
+    assert "deny invoices" in (await browser.get("/admin/audit?q=acme/invoices")).text
+    assert "deny invoices" not in (await browser.get("/admin/audit?q=north/invoices")).text
 
 
 async def test_an_invitation_or_a_publisher_is_created_once(hub, browser):
