@@ -77,6 +77,7 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: PageContent) ->
         "/admin/organizations/{name}/members": {"who": "outsider"},
         "/admin/packages/{repository}/{name}/owner": {"who": "colleague"},
         "/admin/packages/{repository}/{name}/remove": {"confirm": page.url.rpartition("/")[2]},
+        "/admin/repositories/quota": {"packages": "200"},
         "/admin/rules": {"name": "jason", "version": "1.4.0"},
         "/admin/users/new": account,
         "/admin/sources": hook,

@@ -746,7 +746,9 @@ ADMINISTRATION = {
     "POST /checks": expect(OPERATOR),
     "GET /repositories": expect(OPERATOR),
     "POST /repositories/public-packages": expect(OPERATOR, fields={"choice": "allow"}),
-    "POST /repositories/quota": expect(OPERATOR, fields={"repository": "acme"}),
+    "POST /repositories/quota": expect(
+        OPERATOR, fields={"repository": "acme", "edit": "acme", "packages": "200"}
+    ),
     "GET /packages": expect(OPERATOR),
     "GET /packages/{repository}/{name}": expect(OPERATOR),
     "POST /packages/{repository}/{name}/owner": expect(OPERATOR),

@@ -14,7 +14,9 @@ async def change_settings(probe):
     await probe.put("/api/admin/public-packages", {"allowed": False})
     await probe.post("/admin/repositories/public-packages", {"choice": "allow"})
     await probe.put("/api/admin/quotas/acme", {"packages": 100})
-    await probe.post("/admin/repositories/quota", {"repository": "acme", "packages": "200"})
+    await probe.post(
+        "/admin/repositories/quota", {"repository": "acme", "edit": "acme", "packages": "200"}
+    )
     await probe.delete("/api/admin/quotas/acme")
     for path in (API, ADMIN):
         await probe.patch(f"{path}/publishing", {"secret_scan": "warn"})
