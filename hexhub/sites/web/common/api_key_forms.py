@@ -1,15 +1,12 @@
-"""Helpers for API key forms: presets, usage summaries and idempotent key creation."""
+"""Helpers for API key forms: presets and usage summaries."""
 
 from __future__ import annotations
 
-import hashlib
 from typing import TYPE_CHECKING
 
 from hexhub.actions.accounts import key_warnings
-from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
-from hexhub.errors import Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
@@ -83,26 +80,6 @@ def format_usage(live: Sequence[Key], uses: Sequence[KeyUse | None], now: dateti
         return f"{pluralize(len(live), 'key')}, never used"
     at, name = max(used)
     return f"{pluralize(len(live), 'key')}, last used {ago(at, now)} by {name}"
-
-
-def idempotent_secret(call: Call) -> tuple[str, Key | None]:
-    """Return the secret for a new key, and the key if this submission already created it.
-
-    Resubmitting the form, as on a page reload, yields the same secret and no duplicate key. The
-    secret depends on the session cookie, so other users cannot derive it. Raises Invalid if the
-    key has since been revoked.
-    """
-    hub, once = call.hub, call.body.get("once")
-    if not isinstance(once, str) or not once:
-        return hub.new_secret(), None
-    form = sorted((str(name), str(value)) for name, value in call.body.items())
-    digest = hashlib.sha256(repr((call.request.path, form)).encode("utf-8", "replace")).hexdigest()
-    secret = hub.secret_hash(f"made {call.visitor} {digest}")[:32]
-    with hub.store.view() as view:
-        key = effective_credentials.get_key(view, hub.secret_hash(secret)[:32])
-    if key is not None and key.revoked(call.now):
-        raise Invalid({"name": "the key created by this form was revoked; reload the page"})
-    return secret, key
 
 
 def project_name(organization: str, given: str) -> str:

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import islice
-from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
@@ -19,7 +18,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Release
 from hexhub.sites.shared.catalog import git_releases, visibility
-from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
+from hexhub.sites.web.common import api_key_forms, form_errors, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
@@ -73,13 +72,8 @@ async def show_plain(call: Call) -> StreamResponse:
 
 @routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
 async def return_to_setup(call: Call) -> StreamResponse:
-    """Redirect to the setup page after reauthentication. The user must resubmit the form."""
-    typed = form_state.values_for(call, "/setup/key")
-    query = urlencode(
-        {name: typed[name] for name in ("repository", "tool", "place") if typed[name]}
-    )
-    page = PLAIN if typed["plain"] else "/setup"
-    return pages.redirect(f"{page}?{query}" if query else page)
+    """The URL that the key form leaves opens the setup page."""
+    return pages.redirect("/setup")
 
 
 @routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
@@ -106,22 +100,19 @@ def _ci_organization(call: Call, repository: str) -> str | None:
 
 async def _create_key(call: Call, repository: str, owner: str | None) -> GeneratedKey:
     hub, preset = call.hub, form_text(call, "preset") or key_presets.FETCH
-    secret, key = api_key_forms.idempotent_secret(call)
-    if key is None:
-        covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
-        organization = owner or (None if repository == PUBLIC or covers_all else repository)
-        key = await hub.store.transact(
-            keys.create,
-            call.origin,
-            f"org:{owner}" if owner else f"user:{require_session(call)[0].username}",
-            f"setup {call.now:%Y-%m-%d %H:%M:%S}",
-            api_key_forms.confirmed(
-                call, api_key_forms.preset_permissions(call, preset, organization)
-            ),
-            call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
-            hub.secret_hash(secret),
-            call.now,
-        )
+    secret = hub.new_secret()
+    covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
+    organization = owner or (None if repository == PUBLIC or covers_all else repository)
+    key = await hub.store.transact(
+        keys.create,
+        call.origin,
+        f"org:{owner}" if owner else f"user:{require_session(call)[0].username}",
+        f"setup {call.now:%Y-%m-%d %H:%M:%S}",
+        api_key_forms.confirmed(call, api_key_forms.preset_permissions(call, preset, organization)),
+        call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
+        hub.secret_hash(secret),
+        call.now,
+    )
     return GeneratedKey(key.name, secret, preset, key.revoke_at, key.owner.startswith("user:"))
 
 
@@ -233,7 +224,6 @@ async def _page(
         presets=api_key_forms.preset_options(_presets(hub, repository)),
         errors=errors,
         created=created,
-        once=hub.new_token(),
         public=PUBLIC,
     )
 
