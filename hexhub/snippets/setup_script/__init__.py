@@ -29,7 +29,12 @@ MIX_GUARD = "guard.exs"
 """The `hexhub` alias. It loads the selector once, because a second `loadconfig` would discard
 `runtime.exs`, and stops without one. It allows a machine that already uses the hub, such as a bot,
 and an unpacked package, which has no `config/`: `mix archive.install` runs `deps.get` in it."""
-GUARDED_TASKS = ("deps.get", "deps.update", "hex.publish", "hex.user")
+GUARDED_TASKS = (
+    *("deps.get", "deps.update", "hex.docs", "hex.organization", "hex.owner"),
+    *("hex.publish", "hex.retire", "hex.user"),
+)
+"""In a fresh clone, these send the project's dependencies to a repository, or start a sign-in.
+The other tasks that read the registry first require fetched dependencies."""
 EMBEDDED = (
     *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
     *("config_path.exs", "mix_edits.exs", "project_dependencies.exs", "fetch_check.exs"),
