@@ -167,13 +167,15 @@ class ReleaseStatuses:
         return self._status(await self.cached_package(name), version)
 
     async def last_known(self, name: str, version: str) -> ReleaseStatus:
-        """Like `lookup`, without a request: the cached lists establish absence, whatever their age."""
+        """Like `lookup`, without a request: the cache establishes absence while the upstream works."""
         found = await self.cached(name, version)
         known, names = found.known, self._names
         if found.state is State.REMOVED:
             return found
+        is_failing = self._upstream.settings.offline or self._poller.is_failing
+        is_failing = is_failing or self._upstream.circuit.state != "closed"
         if known.entry is None and (
-            not PACKAGE_NAME.fullmatch(name) or await names.is_unlisted(name)
+            not PACKAGE_NAME.fullmatch(name) or (not is_failing and await names.is_unlisted(name))
         ):
             return replace(found, state=State.ABSENT)
         if names.source(name) is not PackageSource.UPSTREAM:
@@ -182,11 +184,9 @@ class ReleaseStatuses:
         if known.entry is None or known.as_of is None:
             return found
         age, fresh = self._cache.now() - known.as_of, self._files.package.fresh
-        is_failing = self._upstream.settings.offline or self._poller.is_failing
-        is_failing = is_failing or self._upstream.circuit.state != "closed"
         stale = age > CHECKED_WITHIN or (is_failing and fresh is not None and age > fresh)
         if found.state is State.UNDETERMINED and not (
-            stale or partial_marks.is_partial(known.entry)
+            stale or is_failing or partial_marks.is_partial(known.entry)
         ):
             return replace(found, state=State.ABSENT)
         if found.state is State.PRESENT and (

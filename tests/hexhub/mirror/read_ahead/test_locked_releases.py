@@ -123,6 +123,18 @@ async def test_an_upload_during_an_outage_is_cached_afterwards(world, team):
     assert await team.missing() == {}
 
 
+async def test_a_paused_hub_does_not_report_a_newer_package_or_release_as_not_found(world, team):
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    assert (await team.node("mirror", "pause")).code == 0
+    await world.advance(minutes=2)
+    for name in ("web", "recent"):
+        world.upstream.publish(name, "1.0.2")
+    await team.upload({"web": "1.0.2", "recent": "1.0.2"})
+    assert await team.missing() == {"web": "not_cached", "recent": "not_cached"}
+    assert "not found" not in await team.page(f"{PROJECTS}/shop")
+
+
 async def test_a_blocked_release_is_not_downloaded(world, team):
     await add_rules(team.node, "deny web == 1.0.0")
     await team.upload({"web": "1.0.0"})
@@ -188,6 +200,8 @@ async def test_the_latest_version_is_stable_and_neither_retired_nor_blocked(worl
     assert "nothing 1.0.0 unknown" in page
     behind = await team.page("/projects?package=web&outdated=true")
     assert ("acme/shop" in behind, "acme/blog" in behind) == (True, False)
+    assert "Enter a package" not in behind
+    assert "Enter a package" in await team.page("/projects?package=&outdated=true")
     shown = (await team.mara.get(f"/api{PROJECTS}/shop")).value["dependencies"]
     assert [(each["latest_version"], each["outdated"]) for each in shown] == [
         (None, False),
