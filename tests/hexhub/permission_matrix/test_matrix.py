@@ -65,6 +65,7 @@ async def _cluster(folder: Path, count: int, workers: int) -> AsyncIterator[Worl
         data_dir = Path(first.environment["DATA_DIR"])
         started.wait_until_healthy()
         until((data_dir / control_socket.NAME).exists, "the operator's socket")
+        first.allow_public_packages()
         async with ClientSession(cookie_jar=DummyCookieJar()) as session:
             urls = [node.url for node in started]
             world = World(Site(session, urls, data_dir))
