@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from hexhub.errors import StorageFull
-from hexhub.storage import Storage
+from hexhub.errors import NotFound, StorageFull
+from hexhub.storage import Blob, Storage
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.caches.replica_cache import ReplicaCache
+from hexhub.storage.caches.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.disk.disk_reserve import UNLIMITED, CacheRoom, Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
@@ -86,6 +86,15 @@ def replica_cache_of(storage: Storage) -> ReplicaCache | None:
 def fetches_on_demand(storage: Storage) -> bool:
     """Whether the voters' disks are authoritative instead of `backend_of(storage)`."""
     return isinstance(storage, PeerStorage) and storage.on_demand
+
+
+async def open_uncached(storage: Storage, checksum: bytes) -> Blob:
+    """Open an object as a download does that misses this node's cache."""
+    layers = layers_of(storage)
+    if layers.peers and layers.peers.on_demand:
+        with bulk_reads():
+            return await layers.peers.open_fetched(checksum, NotFound())
+    return await (layers.bucket or storage).open(checksum)
 
 
 async def cache_room(storage: Storage) -> CacheRoom:

@@ -60,22 +60,11 @@ async def _no_reads_reason(hub: Hub, max_stale: int | None = None) -> str | None
 
 async def readiness(hub: Hub) -> Readiness:
     """Return why a download of a stored tarball, and a publish, would fail on this node."""
-    download = await _no_reads_reason(hub) or await _no_tarballs_reason(hub)
+    download = await _no_reads_reason(hub) or hub.files.integrity.read_problem
     # The read check passes for the public packages, but every private download fails.
     if not download and hub.node.cut_off and not hub.node.allows_stale_reads():
         download = PERMISSIONS_EXPIRED
     return Readiness(download=download or "", publish=await _not_ready_reason(hub) or "")
-
-
-async def _no_tarballs_reason(hub: Hub) -> str | None:
-    """The read check ignores a fault that all members share, because they still serve the registry."""
-    if hub.files.collector.ownership.status.detached:
-        return "storage detached"
-    layers = layers_of(hub.storage)
-    has_cache = layers.bucket_cache is not None and layers.bucket_cache.cached_bytes > 0
-    if layers.bucket and not has_cache and not await layers.bucket.readable():
-        return "the bucket cannot be read"
-    return None
 
 
 async def ready(hub: Hub) -> Result:

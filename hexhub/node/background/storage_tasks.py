@@ -9,6 +9,7 @@ from functools import partial
 
 from hexhub.config import Config
 from hexhub.hub import Hub
+from hexhub.node.background.download_check import DownloadCheck
 from hexhub.runtime.task_runner import Task
 from hexhub.services.garbage_collection import garbage_collection
 from hexhub.services.integrity import storage_integrity
@@ -56,6 +57,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         resources=partial(_invalidating_responses, hub),
     )
     yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
+    yield DownloadCheck(hub, holds_all=config.replica_objects == "all").task()
     fill = FillObjects(
         hub.node,
         hub.storage,

@@ -83,6 +83,8 @@ class StorageIntegrity:
         self._saved: bytes | None = None
         self.writable = True
         """The result of the last probe."""
+        self.read_problem = ""
+        """Why this node cannot read stored tarballs, according to the task `download_check`."""
 
     async def verify(self, report: IntegrityReport, *, deep: bool, repair: bool) -> None:
         """Check every referenced object. Raises Unavailable or OSError if the storage fails."""

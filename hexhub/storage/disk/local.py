@@ -590,6 +590,13 @@ def _stat_readable(path: Path) -> os.stat_result:
         os.close(descriptor)
 
 
+def drop_cached_pages(path: Path) -> None:
+    """Make the next read reach the disk, whose failure the kernel's page cache would hide."""
+    if hasattr(os, "posix_fadvise"):  # not on macOS
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def _sync(path: Path) -> None:
     with path.open("rb") as file:
         os.fsync(file.fileno())

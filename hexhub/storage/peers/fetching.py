@@ -74,25 +74,27 @@ class Fetcher:
                 raise
             if self._cache is not None:
                 self._cache.misses += 1
-            if (unstored := await self._fetch_for_read(checksum, error)) is not None:
-                return _UnstoredBlob(unstored)
-            if not isinstance(error, NotFound):
-                self._log.warning("a damaged object was repaired", object=checksum.hex())
-            return await self._copies.open(checksum)
+            return await self.open_fetched(checksum, error)
         if self._cache is not None:
             self._cache.hits += 1
         return blob
 
-    async def _fetch_for_read(self, checksum: bytes, error: Exception) -> bytes | None:
+    async def open_fetched(self, checksum: bytes, error: Exception) -> Blob:
+        """Fetch an object, and open it. Raises `error` if no peer has it."""
         try:
             async with asyncio.timeout(self._timings.object_fetch_wait_s):
-                return await shield(self._fetch_once(checksum))
+                unstored = await shield(self._fetch_once(checksum))
         except NotFound:
             raise error from None
         except StorageFull:  # a load balancer retries a 503 on another node
             raise NoRoomToFetch("this node has no disk space to fetch this object") from None
         except TimeoutError:
             raise Unavailable("this object is still being replicated; try again") from None
+        if unstored is not None:
+            return _UnstoredBlob(unstored)
+        if not isinstance(error, NotFound):
+            self._log.warning("a damaged object was repaired", object=checksum.hex())
+        return await self._copies.open(checksum)
 
     async def fetch(self, checksum: bytes) -> None:
         """Fetch an object from any peer. Raises NotFound if none has it, StorageFull."""

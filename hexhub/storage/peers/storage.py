@@ -61,6 +61,7 @@ class PeerStorage:
         self.copy_to_quorum = self._writer.copy_to_quorum
         self.supply_voters = self._writer.supply_voters
         self.fetch, self.fetch_batch = self._fetcher.fetch, self._fetcher.fetch_batch
+        self.open_fetched = self._fetcher.open_fetched
         streams.serve(protocol.SERVICE, self._server.serve)
 
     @property

@@ -71,8 +71,7 @@ class S3Storage:
         self.removes_for_good = True
         """False if `check` found that old object versions cannot be deleted."""
         self.behind = 0
-        self._probed_at = self._read_at = float("-inf")
-        self._could_read = False
+        self._probed_at = float("-inf")
 
     @classmethod
     async def connect(cls, bucket: Bucket, clock: Clock = SYSTEM_CLOCK) -> Self:
@@ -333,19 +332,6 @@ class S3Storage:
         # A past cause must not explain a later failure.
         self.connection.last_diagnosis = self.connection.diagnosis
         return not self.connection.is_failing
-
-    async def readable(self) -> bool:
-        """Like `writable`, for reads. A full or read-only bucket still serves them."""
-        if await self.writable():
-            return True
-        if self.clock.monotonic() - self._read_at > PROBE_INTERVAL_S:
-            try:
-                async with asyncio.timeout(self.clock.timings.s3_probe_s):
-                    self._could_read = await self._is_readable()
-            except TimeoutError:
-                self._could_read = False
-            self._read_at = self.clock.monotonic()
-        return self._could_read
 
     async def probe_write(self) -> str:
         """Write a marker, and return why that failed, or an empty text. The caller limits the time.
