@@ -5,13 +5,15 @@ Code outside this package calls these functions instead of testing a storage's c
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import NamedTuple
 
 from hexhub.errors import NotFound, StorageFull
 from hexhub.storage import Blob, Storage
 from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
-from hexhub.storage.caches.replica_cache import ReplicaCache, bulk_reads
+from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.disk.disk_reserve import UNLIMITED, CacheRoom, Purpose, cache_purpose
 from hexhub.storage.disk.local import LocalStorage
@@ -88,13 +90,15 @@ def fetches_on_demand(storage: Storage) -> bool:
     return isinstance(storage, PeerStorage) and storage.on_demand
 
 
-async def open_uncached(storage: Storage, checksum: bytes) -> Blob:
+@asynccontextmanager
+async def open_uncached(storage: Storage, checksum: bytes) -> AsyncIterator[Blob]:
     """Open an object as a download does that misses this node's cache."""
     layers = layers_of(storage)
-    if layers.peers and layers.peers.on_demand:
-        with bulk_reads():
-            return await layers.peers.open_fetched(checksum, NotFound())
-    return await (layers.bucket or storage).open(checksum)
+    if (peers := layers.peers) and peers.cache and peers.on_demand:
+        with peers.cache.probing(checksum):
+            yield await peers.open_fetched(checksum, NotFound())
+    else:
+        yield await (layers.bucket or storage).open(checksum)
 
 
 async def cache_room(storage: Storage) -> CacheRoom:

@@ -13,7 +13,8 @@ from hexhub.hub import Hub
 from hexhub.runtime.single_flight import SingleFlight
 from hexhub.runtime.task_runner import Task, describe
 from hexhub.schema import CachedFile, Release
-from hexhub.storage.backends import cache_usage, open_uncached
+from hexhub.storage import Blob
+from hexhub.storage.backends import cache_usage, fetches_on_demand, open_uncached
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.local import drop_cached_pages
 from hexhub.storage.peers.fetching import NoRoomToFetch
@@ -27,10 +28,8 @@ READ_MAX = 64 * 1024
 
 
 class DownloadCheck:
-    """`holds_all` is for a replica whose disk has every object, and is therefore no cache."""
-
-    def __init__(self, hub: Hub, *, holds_all: bool) -> None:
-        self._hub, self._holds_all = hub, holds_all
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
         self._reads = SingleFlight[None]()  # a file that hangs must not occupy every thread
         self._turn = 0
         self._failures: deque[object] = deque(maxlen=2 * TRIES)
@@ -86,15 +85,13 @@ class DownloadCheck:
 
     async def _read(self, checksum: bytes) -> None:
         storage = self._hub.storage
-        is_complete = self._holds_all and self._hub.node.replica and not storage.behind
+        if self._hub.backlogs.backfill and not (fetches_on_demand(storage) or storage.behind):
+            # This node's disk has every object, so it is no cache.
+            await _read_start(await storage.open(checksum))
+            return
         with suppress(NoRoomToFetch):  # a voter has it, and a full disk is reported separately
-            blob = await (
-                storage.open(checksum) if is_complete else open_uncached(storage, checksum)
-            )
-            if blob.path is not None:
-                await asyncio.to_thread(drop_cached_pages, blob.path)
-            async for _ in blob.chunks(0, min(blob.size, READ_MAX)):
-                pass
+            async with open_uncached(storage, checksum) as blob:
+                await _read_start(blob)
 
     def _is_detached(self) -> bool:
         return bool(self._hub.files.collector.ownership.status.detached)
@@ -114,3 +111,10 @@ class DownloadCheck:
             for task in self._reads.tasks():
                 task.cancel()
             await asyncio.gather(*self._reads.tasks(), return_exceptions=True)
+
+
+async def _read_start(blob: Blob) -> None:
+    if blob.path is not None:
+        await asyncio.to_thread(drop_cached_pages, blob.path)
+    async for _ in blob.chunks(0, min(blob.size, READ_MAX)):
+        pass

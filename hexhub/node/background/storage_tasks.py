@@ -57,7 +57,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         resources=partial(_invalidating_responses, hub),
     )
     yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
-    yield DownloadCheck(hub, holds_all=config.replica_objects == "all").task()
+    yield DownloadCheck(hub).task()
     fill = FillObjects(
         hub.node,
         hub.storage,

@@ -84,6 +84,15 @@ class ReplicaCache(LocalStorage):
             await self.erase(checksum)
             raise NotFound from None
 
+    @contextmanager
+    def probing(self, checksum: bytes) -> Iterator[None]:
+        """Do not count the block's reads as a use, or a regular one would prevent the eviction."""
+        used_at = self._entries.get(checksum, _Entry(0, float("-inf"))).used_at
+        with bulk_reads():
+            yield
+        if entry := self._entries.get(checksum):
+            self._entries[checksum] = entry._replace(used_at=used_at)
+
     async def erase(self, checksum: bytes) -> None:
         """Delete a cached object, if it exists."""
         self._forget(checksum)
