@@ -474,6 +474,7 @@ class Membership:
             {name: at for name, at in node.former_peers.items() if not _named(raft.members, name)},
             node.report_to(peer),
             b"" if peer is None or peer.member in raft.members else node.join_challenge(),
+            raft.stalled,
         )
 
     def _promise(self, peer: Hello | None) -> Reply:

@@ -27,6 +27,7 @@ class NodeState(msgspec.Struct, frozen=True, tag="Stands"):
     `former_peers`: by name, the members of a cluster that the node left before it began this one.
     `report`: the result of `Node.report`, for a requester from another cluster.
     `challenge`: the result of `Node.join_challenge`, for a requester that is not a member.
+    `disk_read_only`: the node is paused for that reason, and sends no pings.
     """
 
     fresh: bool
@@ -40,6 +41,7 @@ class NodeState(msgspec.Struct, frozen=True, tag="Stands"):
     former_peers: dict[str, Address] = {}
     report: bytes = b""
     challenge: bytes = b""
+    disk_read_only: bool = False
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

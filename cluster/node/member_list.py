@@ -67,14 +67,14 @@ def role_of(raft: Raft | None) -> str:
         return "joining"
     if raft.replica:
         return "replica"
-    if raft.leading:
+    if raft.leading and not raft.stalled:  # a paused member cannot learn that it was replaced
         return "leader"
     return "candidate" if raft.leader is None else "follower"
 
 
 def leader_of(raft: Raft | None) -> str | None:
     """The leader's ID; None if there is no leader or it is unreachable."""
-    return None if raft is None or raft.cut_off else raft.leader
+    return None if raft is None or raft.cut_off or raft.stalled else raft.leader
 
 
 def _newest_index(raft: Raft | None) -> int:

@@ -288,6 +288,14 @@ class Node:
         membership, address = self._network.require_membership(), self._network.resolve(name)
         return address is not None and await membership.accepts_handshake(name, address)
 
+    async def is_paused_by_disk(self, name: str) -> bool:
+        """Query whether a member's read-only disk is why it seems unreachable."""
+        with suppress(OSError, ClusterError):
+            if address := self._network.resolve(name):
+                peer, state = await self._network.require_membership().query_state(address)
+                return name_of(peer.member) == name and state.disk_read_only
+        return False
+
     def expired_replicas(self) -> tuple[str, ...]:
         """The names of replicas that were removed for absence and may still serve stale reads."""
         expired = () if self._raft is None else self._raft.configuration.expired

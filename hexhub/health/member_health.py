@@ -39,6 +39,8 @@ class MemberHealth:
         self.is_serving_voter = False
         self.contacts: dict[str, datetime] = {}
         """When each other member was last reachable."""
+        self.read_only: list[str] = []
+        """The unreachable members that name a read-only disk as the cause."""
         self.changed = asyncio.Event()
         """Set to update the verdict early."""
         self.on_change: Callable[[bool], None] = lambda _: None

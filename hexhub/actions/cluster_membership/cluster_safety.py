@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from contextlib import closing
 from dataclasses import replace
 
 from cluster import NoLeader
 from hexhub.actions.cluster_membership import storage_sharing
-from hexhub.errors import Unavailable
+from hexhub.errors import NotFound, Unavailable
 from hexhub.formats.text.plurals import pluralize
 from hexhub.health import membership
 from hexhub.health.reports import STORAGE, WRITE
@@ -26,16 +27,19 @@ CATCH_UP_S = 1.0
 POLL_S = 0.05
 
 
-async def check(hub: Hub, wait_s: float, *, mirror: bool = False) -> dict[str, object]:
+async def check(
+    hub: Hub, wait_s: float, *, mirror: bool = False, leaving: Collection[str] = ()
+) -> dict[str, object]:
     """Report whether every voter responds, can write, and has all earlier writes and their objects.
 
     The members' own counts may be outdated, so this compares their disks with a new scan. Later
-    writes are ignored; otherwise a busy hub would never pass.
+    writes are ignored; otherwise a busy hub would never pass. The `leaving` members only need to
+    respond, because they may have no room for the objects.
     """
     lost: list[LostObject] = []
     obstacle = ""
     try:
-        lost = await _require_safe(hub, wait_s, mirror)
+        lost = await _require_safe(hub, wait_s, mirror, set(leaving))
     except NoLeader:
         obstacle = "the cluster has no leader"
     except Unavailable as error:
@@ -44,7 +48,9 @@ async def check(hub: Hub, wait_s: float, *, mirror: bool = False) -> dict[str, o
     return result | {"lost": lost, "includes_mirror": mirror}
 
 
-async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObject]:
+async def _require_safe(
+    hub: Hub, wait_s: float, mirror: bool, leaving: set[str]
+) -> list[LostObject]:
     """Raise Unavailable with the obstacle, or return the objects that no member stores."""
     node = hub.node
     if membership.has_departed(node) or node.members()[0].role == "joining":
@@ -58,7 +64,10 @@ async def _require_safe(hub: Hub, wait_s: float, mirror: bool) -> list[LostObjec
     await hub.store.barrier()
     index, voter_ids = hub.store.applied, node.voter_ids
     await _require_voters(hub, index)
-    names = sorted(member.name for member in node.voters())
+    if unknown := leaving - {member.name for member in node.members()}:
+        raise NotFound(f"no cluster member named {min(unknown)}")
+    if not (names := sorted({member.name for member in node.voters()} - leaving)):
+        raise Unavailable("no voter would remain: join or promote another node")
     for each in unverified:
         if each.name in names:
             raise Unavailable(f"the storage of {each.name} is not verified: {each.detail}")

@@ -57,25 +57,39 @@ def cluster() -> None:
     help="With --wait, also wait until every voter has copied the complete mirror's files.",
 )
 @click.option(
+    "--leaving",
+    metavar="NAME",
+    multiple=True,
+    help="With --wait, a member that you will remove, which needs no copies; repeatable.",
+)
+@click.option(
     "--timeout",
     type=Duration("s", least=0),
     help=f"How long --wait waits. The default is {WAIT_S} (seconds).",
 )
 @as_json
 @click.pass_obj
-def status(options: Options, wait: bool, mirror: bool, timeout: int | None, as_json: bool) -> None:
+def status(
+    options: Options,
+    wait: bool,
+    mirror: bool,
+    leaving: tuple[str, ...],
+    timeout: int | None,
+    as_json: bool,
+) -> None:
     """Show the cluster's members, leader and quorum.
 
     With --wait, return once every voter responds and has all earlier writes and their objects.
-    Add --mirror before you replace or remove a member.
+    Add --mirror and --leaving before you replace or remove a member.
 
     Exit code 6: this node does not accept writes, or --wait timed out. Exit code 7: --wait found
     releases that no member stores.
     """
-    if (mirror or timeout is not None) and not wait:
-        raise click.UsageError(f"{'--mirror' if mirror else '--timeout'} requires --wait")
+    if (mirror or leaving or timeout is not None) and not wait:
+        option = "--mirror" if mirror else "--leaving" if leaving else "--timeout"
+        raise click.UsageError(f"{option} requires --wait")
     timeout_s = WAIT_S if timeout is None else timeout
-    safety = wait_until_safe(options, timeout_s, mirror=mirror) if wait else None
+    safety = wait_until_safe(options, timeout_s, mirror=mirror, leaving=leaving) if wait else None
     value = read_any_state(options, objects=True)
     if safety is not None:
         value["lost"] = safety["lost"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import click
@@ -64,12 +64,16 @@ def request_change(options: Options, path: str, *, skip_copy: bool = False) -> d
         wait_s = min(2 * wait_s, WAIT_MAX_S)
 
 
-def wait_until_safe(options: Options, timeout_s: float, *, mirror: bool = False) -> dict[str, Any]:
+def wait_until_safe(
+    options: Options, timeout_s: float, *, mirror: bool, leaving: Sequence[str]
+) -> dict[str, Any]:
     """Return the first check that finds it safe to take a voter away. Raises Failed."""
     deadline, wait_s, shown = time.monotonic() + timeout_s, WAIT_MIN_S, ""
+    query = {"mirror": "true"} if mirror else {}
+    query |= {"leaving": ",".join(leaving)} if leaving else {}
     while True:
         left_s = max(0, int(deadline - time.monotonic()))
-        value = _check_safety(options, min(wait_s, left_s), mirror)
+        value = _check_safety(options, query | {"wait": str(min(wait_s, left_s))})
         if value["safe"]:
             if value["voters"] < 3:
                 note = "With fewer than three voters, writes fail while one is stopped."
@@ -86,8 +90,7 @@ def wait_until_safe(options: Options, timeout_s: float, *, mirror: bool = False)
         time.sleep(PAUSE_S)
 
 
-def _check_safety(options: Options, wait_s: int, mirror: bool) -> dict[str, Any]:
-    query = {"wait": str(wait_s)} | ({"mirror": "true"} if mirror else {})
+def _check_safety(options: Options, query: dict[str, str]) -> dict[str, Any]:
     try:
         return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
     except HubTooOld:

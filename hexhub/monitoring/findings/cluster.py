@@ -47,6 +47,7 @@ UNBLOCK = (
 OTHER_DATA = re.compile(r"belong to different clusters")
 """Matches a rejected handshake."""
 REPLACE = "if it has lost its data, see docs/operations/cluster-recovery.md#replace-a-dead-node"
+REPAIR = "repair its file system, or see docs/operations/cluster-recovery.md#replace-a-dead-node"
 
 
 def check_membership(state: dict[str, Any]) -> Iterator[Finding]:
@@ -176,6 +177,7 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
     for member in state["members"]:
         if (name := member["name"]) == state["node"]:
             continue
+        cause = "replica_unreachable" if member.get("replica") else "unreachable"
         if member["reachable"]:
             version = member["version"] or "unknown"
             result = (
@@ -183,6 +185,8 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
                 f"{member['role']}, {pluralize(member['lag'], 'entry', 'entries')} behind, version {version}",
                 "",
             )
+        elif name in state.get("read_only_members", ()):
+            result, cause = ("bad", "paused, because its disk is read-only", REPAIR), "disk_full"
         elif member.get("replica"):
             result = "note", "read replica, unreachable; the quorum is unaffected", REACH
         elif refusal := refused.pop(member["address"], None):
@@ -192,7 +196,6 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
             result = "bad", f"handshake failed: {refusal}", REPLACE if is_empty else REFUSED
         else:
             result = "bad", f"unreachable from {state['node']}", REACH
-        cause = "replica_unreachable" if member.get("replica") else "unreachable"
         yield Finding(f"member {name}", *result, members=(name,), cause=cause)
     for address, why in refused.items():
         yield Finding(

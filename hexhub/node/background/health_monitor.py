@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import partial
+from itertools import compress
 from typing import Any
 
 import structlog
@@ -87,6 +88,9 @@ class HealthMonitor:
         # The check can request the bucket, so a ready node leaves it to the slower findings task.
         if self._hub.findings.meter.readiness != Readiness() or node.cut_off:
             self._start("readiness", self._hub.checks.measure_readiness)
+        absent = [each.name for each in node.members() if not each.reachable]
+        if absent or health.read_only:
+            self._start("absences", partial(self._query_absent, absent))
         if node.leading and (candidates := health.substitutes(*ESSENTIAL)):
             self._start("leadership", partial(node.yield_leadership, candidates))
 
@@ -108,6 +112,13 @@ class HealthMonitor:
             problem, is_rejected = describe(error), isinstance(error, CredentialRejected)
         self._health.record(work, problem, started_at, is_rejected=is_rejected)
         self._health.changed.set()
+
+    async def _query_absent(self, names: list[str]) -> None:
+        found = await asyncio.gather(*map(self._hub.node.is_paused_by_disk, names))
+        if (read_only := list(compress(names, found))) != self._health.read_only:
+            self._health.read_only = read_only
+            self._health.on_change(True)
+        await self._hub.clock.sleep(SUSPICION_PAUSE_S)
 
     def _log_changes(self) -> None:
         failures = self._health.verdict.failures

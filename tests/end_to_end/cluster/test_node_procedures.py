@@ -124,6 +124,7 @@ def test_the_documented_commands_replace_a_voter(site):
     old, *others = site.grow_to_three()
     new = site.start("hub4")
     for arguments, before in site.commands("cluster-recovery.md", "Replace a voter"):
+        arguments[:] = [old.name if each == "hub2" else each for each in arguments]
         (old if "on the old node" in before else new).command(*arguments)
     assert old.request("GET", "/tarballs/pine-1.0.0.tar").status == 503
     assert old.stop() == 0

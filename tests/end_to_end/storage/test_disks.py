@@ -167,6 +167,8 @@ def test_a_member_with_a_read_only_disk_serves_reads_while_the_others_take_write
         key = others[0].create_key("mara", "api")
         others[0].must_publish(package("one"), key)
         until(lambda: broken.request("GET", "/tarballs/one-1.0.0.tar").status == 200, "shown")
+        if members.leader is not broken:
+            members.leader.command("cluster", "transfer", "hub1")
         disk.fail()
         until(lambda: members.leader is not broken, "another leads")
         for number, each in enumerate(others):
@@ -179,6 +181,12 @@ def test_a_member_with_a_read_only_disk_serves_reads_while_the_others_take_write
         assert broken.request("GET", "/health/ready").json() == {"status": "disk read-only"}
         assert broken.request("GET", "/tarballs/one-1.0.0.tar").body == package("one")
         assert "nothing was changed" in message(broken, "/api/publish", key, package("nope"))
+        assert [each.state()["role"] for each in members].count("leader") == 1
+        until(lambda: "disk is read-only" in others[0].try_command("status").stdout, "the cause")
+        for command in ("status", "doctor"):
+            report = others[0].try_command(command).stdout
+            assert "paused, because its disk is read-only" in report
+            assert "HEXHUB_CLUSTER_PORT" not in report
         assert broken.stop() == 0
         disk.mend()
         broken.start()

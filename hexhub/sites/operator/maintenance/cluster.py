@@ -59,7 +59,8 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}, started_stale: bool,
     inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str},
     problems: [{member: str, work: str, problem: str, isolated: bool, avoided: bool, fix: str}],
-    unchecked_members: [str], tolerated_failures: int, can_download: bool|null,
+    unchecked_members: [str], read_only_members: [str], tolerated_failures: int,
+    can_download: bool|null,
     download_reason: str, can_publish: bool|null, publish_reason: str, voters_in_service: [str]}""",
         {"setting_differences": [DIFFERENCE]},
     ),
@@ -93,6 +94,7 @@ async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]
         value["first_release"] = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
     value["problems"] = member_problems.describe(hub)
     value["unchecked_members"] = sorted(hub.health.verdict.unchecked)
+    value["read_only_members"] = hub.health.read_only
     value["tolerated_failures"] = member_problems.count_tolerated_failures(hub)
     has_settings = hub.backups is not None
     value["backup_voters"] = assignment.voters_with_settings(hub.node)
@@ -116,12 +118,14 @@ async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]
     object: str, mirror: bool}], includes_mirror: bool}""",
     query={"wait": str | None},
 )
-async def safety(call: Call, *, mirror: Query[bool]) -> object:
+async def safety(call: Call, *, mirror: Query[bool], leaving: Query[str | None]) -> object:
     """Check whether a voter can be stopped or removed. Allow `wait` seconds for replication.
 
-    With `mirror`, every voter must also store the complete mirror's files.
+    With `mirror`, every voter must also store the complete mirror's files. The members in
+    `leaving`, separated by commas, only need to respond.
     """
-    return await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0, mirror=mirror)
+    wait_s, names = cluster_requests.wait_of(call) or 0, leaving.split(",") if leaving else ()
+    return await cluster_safety.check(call.hub, wait_s, mirror=mirror, leaving=names)
 
 
 @routes.get("/cluster/clocks", allow=READ)

@@ -274,6 +274,11 @@ async def test_status_is_safe_only_when_every_voter_has_every_object(cluster):
     members = (await cluster.admin.get("/api/admin/cluster?objects=true")).value["members"]
     assert members[1]["missing_objects"] in (None, 1)
     assert (await cluster.admin.get("/api/admin/cluster/safety?wait=soon")).status == 422
+    path = "/api/admin/cluster/safety?leaving="
+    for names, obstacle in (("hub2", ""), ("hub1", "hub2 lacks"), ("hub1,hub2", "no voter would")):
+        result = (await cluster.admin.get(path + names)).value
+        assert (result["safe"], obstacle in result["waits_for"]) == (not obstacle, True)
+    assert (await cluster.admin.get(path + "hub9")).status == 404
 
     cluster.unblock()
     assert (await cluster.admin.get("/api/admin/cluster/safety?wait=120")).value["safe"]

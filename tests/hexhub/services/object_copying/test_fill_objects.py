@@ -274,5 +274,10 @@ async def test_only_the_mirror_option_waits_for_the_copies_of_the_fill(tmp_path)
         assert await waits_for() == ""
         lack = f"{others[0].name} lacks 1 file of the complete mirror"
         assert await waits_for(mirror=True) == lack
+        assert await waits_for(mirror=True, leaving=[others[0].name]) == ""
+        assert await waits_for(mirror=True, leaving=[first.name]) == lack
+        others[1].path(BODY).unlink()  # only the leaving member has it
+        assert "hub3 lacks 1 file" in await waits_for(mirror=True, leaving=[first.name])
+        shutil.copy(first.path(BODY), others[1].path(BODY))
         shutil.copy(first.path(BODY), others[0].path(BODY))
         assert await waits_for(mirror=True) == ""
