@@ -95,6 +95,8 @@ class Timings:
     leave_drain_s: float = 7.0
     """How long a node fails its health checks before it leaves. The chart's probe needs up to 4 s
     to notice, and Kubernetes then updates the Service."""
+    stop_drain_s: float = 2.0
+    """Likewise before it stops behind a proxy. The generated Caddyfile checks every second."""
     sharing_interval_s: float = 2.0
     sharing_retry_s: float = 10.0
     """The interval between tests of an unverified member. A starting member initiates one."""

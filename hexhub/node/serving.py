@@ -205,8 +205,6 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
         _warn_if_no_quorum(hub.node, log)
         await _run_until_stopped(frontend, hub, operator, stop)
         log.info("stopping" if stop.is_set() else "reopening", node=config.node_name)
-        if stop.is_set():
-            hub.stopping.set()
         await _transfer_leadership(hub.node)
         if stop.is_set():
             await _accept_backlog(frontend.sock)
@@ -407,5 +405,15 @@ async def _run_until_stopped(
     frontend.metrics.node.backups = hub.backups
     async with hub.tasks.running(tasks):
         await asyncio.wait(ends, return_when=FIRST_COMPLETED)
+        if stop.is_set():
+            await _leave_load_balancer(hub, frontend.config)
     for task in ends:
         await cancel_and_wait(task)
+
+
+async def _leave_load_balancer(hub: Hub, config: Config) -> None:
+    """Fail the health checks first, because Caddy 2.6 cannot retry a write that the port refuses."""
+    hub.stopping.set()
+    others = [each for each in hub.node.members()[1:] if each.reachable and not each.replica]
+    if config.behind_proxy and others:
+        await asyncio.sleep(hub.timings.stop_drain_s)

@@ -7,7 +7,9 @@ import re
 import signal
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Event
 
 import pytest
 
@@ -306,6 +308,40 @@ def test_a_rolling_restart_fails_no_request(three: Members, mara: str, tmp_path:
                 by_name[name].start()
                 three.wait_until_healthy()
         assert (client.failed_writes, client.failed_reads) == ([], [])
+
+
+def test_a_rolling_restart_fails_no_write_behind_caddy(tmp_path: Path) -> None:
+    """Caddy 2.6 returns 502 for a request with a body if a node refuses the connection."""
+    cluster, done = members.start(tmp_path, 3, BEHIND_PROXY="127.0.0.1"), Event()
+
+    def publish(key):
+        statuses = []
+        while not done.wait(0.02):
+            content = package(f"pine{len(statuses)}")
+            statuses.append(front.request("POST", "/api/publish", key=key, body=content).status)
+        return set(statuses)
+
+    try:
+        cluster.wait_until_healthy()
+        cluster.nodes[0].create_user("mara")
+        key = cluster.nodes[0].create_key("mara", "api")
+        with (
+            balancers.in_front_of("caddy", cluster.nodes, tmp_path / "caddy") as front,
+            ThreadPoolExecutor() as pool,
+        ):
+            # A rejected write waits for no stopping member, so one is sent as each port closes.
+            accepted, rejected = pool.submit(publish, key), pool.submit(publish, None)
+            try:
+                for node in cluster:
+                    assert node.stop() == 0
+                    node.start()
+                    cluster.wait_until_healthy()
+                    cluster.nodes[0].command("cluster", "status", "--wait")
+            finally:
+                done.set()
+    finally:
+        cluster.stop()
+    assert (accepted.result(), rejected.result() - {429}) == ({201}, {401})
 
 
 @pytest.mark.rebar3
