@@ -113,7 +113,7 @@ def stop_handshakes(sock: socket.socket) -> None:
     """
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *op) for op in DROP_SYN))
     if sys.platform == "linux":
-        with suppress(OSError):  # a sandbox may not support socket filters
+        with suppress(OSError):  # new kernels require CAP_NET_ADMIN, and sandboxes may refuse
             header = struct.pack("HP", len(DROP_SYN), ctypes.addressof(program))
             sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, header)
             return

@@ -1,15 +1,24 @@
 """A node's listening socket: while the node is busy, and while it stops."""
 
 import asyncio
+import errno
 import socket
 import ssl
+import struct
 import sys
 from contextlib import ExitStack
 
 import pytest
 import uvloop
 
-from hexhub.http.listening import ACCEPT_BATCH, BACKLOG, Listener, bind, stop_handshakes
+from hexhub.http.listening import (
+    ACCEPT_BATCH,
+    BACKLOG,
+    SO_ATTACH_FILTER,
+    Listener,
+    bind,
+    stop_handshakes,
+)
 from tests.support.chained_upstream import create_tls_context
 
 
@@ -44,16 +53,34 @@ def test_a_backlog_is_accepted_in_a_few_iterations_of_the_event_loop(has_tls):
         uvloop.run(run(stack))
 
 
+class WithoutFilter(socket.socket):
+    """Behaves like a socket of a new kernel in a process without CAP_NET_ADMIN."""
+
+    def setsockopt(self, *_):
+        raise PermissionError(errno.EPERM, "Operation not permitted")
+
+
+def may_attach_filter():
+    """An empty program is invalid, but the kernel checks the permission first."""
+    with socket.socket() as sock, pytest.raises(OSError, match="Errno") as refusal:
+        sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 0, 0))
+    return refusal.value.errno == errno.EINVAL
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has socket filters")
-def test_a_stopping_socket_serves_its_queued_connections_and_admits_no_other():
-    with bind("127.0.0.1", 0) as listener:
+@pytest.mark.parametrize("kind", [socket.socket, WithoutFilter])
+def test_a_stopping_socket_serves_its_queued_connections_and_admits_at_most_one_more(kind):
+    with kind(fileno=bind("127.0.0.1", 0).detach()) as listener, ExitStack() as stack:
         listener.listen(BACKLOG)
         with socket.create_connection(listener.getsockname(), timeout=30) as queued:
             stop_handshakes(listener)
+            if kind is socket.socket and not may_attach_filter():
+                pytest.skip("this kernel requires CAP_NET_ADMIN for a socket filter")
             queued.sendall(b"request")
             with listener.accept()[0] as accepted:
                 accepted.settimeout(30)
                 assert accepted.recv(7) == b"request"
-        # The queue is empty now, so a backlog of 0 would admit this one.
+        if kind is WithoutFilter:  # the queue is empty now, so a backlog of 0 admits one
+            stack.enter_context(socket.create_connection(listener.getsockname(), timeout=30))
         with pytest.raises(TimeoutError):
             socket.create_connection(listener.getsockname(), timeout=0.2).close()
