@@ -85,10 +85,10 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "p99 request latency is {{ $value }} s"}
       - alert: HexHubDiskNearlyFull
-        expr: hexhub_disk_free_bytes{job="hexhub"} < 1e9
+        expr: max by (namespace, hub, member) (hexhub_findings{job="hexhub",check="disk",level="bad"}) > 0
         for: 5m
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left; writes stop at 64 MiB"}
+        annotations: {summary: "A volume of {{ $labels.member }} is nearly full: see docs/operations/storage.md#disk-full"}
       - alert: HexHubTablesDiffer
         expr: hexhub_tables_differing_members{job="hexhub"} > 0
         labels: {severity: page}

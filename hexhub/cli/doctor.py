@@ -53,14 +53,17 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     config = options.config
     yield from checks_local.check_settings(config)
     yield from checks_local.check_files_and_variables(options.local)
-    yield from checks_local.check_disk(config, options.node_dir)
+    found, is_running = node_findings.collect(options, skipped), node_findings.is_reachable(options)
+    is_low = any(each.about == "disk" and each.is_local for each in found)
+    for each in checks_local.check_disk(options.node_dir, is_running=is_running):
+        if each.level != "ok" or not is_low:
+            yield each
     yield from checks_local.check_file_limit()
     yield from checks_sandbox.check_worker()
     yield from checks_local.check_root_secret(config)
     yield from checks_local.check_key_files(config)
     yield from checks_local.check_certificate(config)
     yield from checks_network.check_dns(config)
-    found = node_findings.collect(options, skipped)
     for each in found:
         if each.message != NOT_SCHEDULED.message:  # `check_settings` reports it
             yield checks_network.explain_unreachable(options, each)

@@ -152,6 +152,8 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_can_publish{{{other}}} 0
         hexhub_mirror_complete_stopped{{{voter}}} 0
         hexhub_mirror_complete_stopped{{{other}}} 1
+        hexhub_disk_free_bytes{{{voter}}} 9e8
+        hexhub_findings{{{other},check="disk",level="bad",member="b-0"}} 1
         hexhub_raft_is_leader{{{voter}}} 1
         hexhub_raft_is_leader{{{other}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
@@ -186,6 +188,7 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
     expected = {
         ("HexHubCannotDownload", "a"),
         ("HexHubCannotPublish", "b"),
+        ("HexHubDiskNearlyFull", "b"),
         ("HexHubReplicaCannotPublish", "a"),
         ("HexHubMirrorFillStopped", "b"),
         ("HexHubReplicaStale", "a"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 import os
 import ssl
@@ -20,11 +21,12 @@ from hexhub.errors import CannotStart, Malformed
 from hexhub.formats.text.byte_counts import size
 from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.storage import FREE
 from hexhub.runtime.local.file_limit import raise_file_limit
 from hexhub.runtime.local.mounts import network_file_system
+from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.s3.client import check_extra
 
-DISK_WARN = 5 << 30
 DISK_BAD = 64 << 20
 FILES_WARN = 4096
 CERTIFICATE_WARN_DAYS = 21
@@ -128,18 +130,14 @@ def _check_unit_settings(launch: Launch, config: Config) -> Iterator[Finding]:
             yield Finding("settings", "note", f"the service overrides {found.label}", fix)
 
 
-def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
-    """Yield a finding on the free space of the data directory's disk."""
-    folder = data_dir
-    while not folder.exists():
-        folder = folder.parent
+def check_disk(data_dir: Path, *, is_running: bool) -> Iterator[Finding]:
+    """Yield findings on the data directory's disk. A running node rates the free space itself."""
+    folder = next(each for each in (data_dir, *data_dir.parents) if each.exists())
     found = os.statvfs(folder)
-    free = found.f_bavail * found.f_frsize
-    level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
-    free_space = f"{size(free)} free in {folder}"
-    yield Finding(
-        "disk", level, free_space, "" if level == "ok" else "free up space: writes stop at 64 MiB"
-    )
+    if not is_running and (warning := asyncio.run(DiskReserve(folder, DISK_BAD).space_warning())):
+        yield Finding("disk", "bad", warning, FREE)
+    else:
+        yield Finding("disk", "ok", f"{size(found.f_bavail * found.f_frsize)} free in {folder}")
     if found.f_flag & os.ST_RDONLY or not os.access(folder, os.W_OK):
         yield Finding(
             "disk", "bad", f"{folder} is not writable", "check its owner and mount options"

@@ -121,11 +121,11 @@ def _report_error(
     if check.about == trust_store.ABOUT:
         return list(checks_trust_store.check_files(options.config)) or [failure]
     # A local node lacks the newer routes until it is restarted after an upgrade.
-    is_shown = failure.level == "note" or (not is_missing and _is_reachable(options))
+    is_shown = failure.level == "note" or (not is_missing and is_reachable(options))
     return [failure] if is_shown else []
 
 
-def _is_reachable(options: Options) -> bool:
+def is_reachable(options: Options) -> bool:
     """Whether the node accepts commands. Other checks report an unreachable node."""
     try:
         options.request("GET", "/public-key", timeout_s=PROBE_TIMEOUT_S)

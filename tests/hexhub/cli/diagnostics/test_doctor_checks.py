@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -230,9 +231,22 @@ def test_doctor_fails_for_tables_on_a_network_file_system(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(checks_local, "network_file_system", lambda folder: "nfs4")
-    *_, found = checks_local.check_disk(settings(tmp_path), tmp_path)
+    *_, found = checks_local.check_disk(tmp_path, is_running=True)
     assert (found.about, found.level) == ("disk", "bad")
     assert "nfs4" in found.message
+
+
+@pytest.mark.parametrize(
+    ("free", "is_running", "level"),
+    [(3000 << 20, False, "ok"), (600 << 20, False, "bad"), (600 << 20, True, "ok")],
+)
+def test_doctor_rates_the_free_space_of_a_stopped_node_as_the_hub_does(
+    tmp_path, monkeypatch, free, is_running, level
+):
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(total=3200 << 20))
+    monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda _: free)
+    found = checks_local.check_disk(tmp_path / "data", is_running=is_running)
+    assert [each.level for each in found] == [level]
 
 
 async def test_doctor_checks_smtp_without_sending_email(tmp_path: Path) -> None:
