@@ -26,6 +26,7 @@ from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.schedules import assignment
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
+from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound
@@ -238,7 +239,7 @@ class Schedule(ABC):
         async with self._turn:
             try:
                 yield
-            except BackupRunning:
+            except (BackupRunning, StaleRootSecret):  # a record would outlast the restart
                 raise
             except Exception as error:
                 await self._record_failure(source, error)

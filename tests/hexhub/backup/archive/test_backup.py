@@ -23,7 +23,9 @@ from hexhub.backup.archive import read, write
 from hexhub.backup.restoring import restore
 from hexhub.backup.schedules.directory_archives import ArchiveSchedule
 from hexhub.cli.maintenance.backup import verify
+from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import backups
+from hexhub.domain.operations.backups import outcomes
 from hexhub.errors import CannotStart, HubError, StateConflict
 from hexhub.node import app
 from hexhub.node.wiring import components
@@ -392,6 +394,20 @@ async def test_a_rotation_during_the_snapshot_leaves_a_restorable_backup(
     target = restore.Target(data_dir=tmp_path / "new", node="n", storage=hub.storage, root=new)
     restored = await restore.restore(restore.FileBackup(path), new, target, lambda size: None)
     assert restored.header.fingerprint == hub.keys.fingerprint
+
+
+async def test_a_backup_that_is_refused_until_the_restart_after_a_rotation_records_no_failure(
+    filled_hub, tmp_path
+):
+    hub = filled_hub.hub
+    schedule = ArchiveSchedule(
+        folder=tmp_path, every=timedelta(hours=1), keep=1, passphrase="p" * 20, tables_only=True
+    )
+    await reencryption.rotate(hub.store, hub.keys.root, NEW_SECRET.encode())
+    with pytest.raises(StaleRootSecret):
+        await schedule.run(hub.backup_source())
+    with hub.store.view() as view:
+        assert (outcomes(view), schedule.last_failure) == ({}, None)
 
 
 async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled_hub, tmp_path):
