@@ -11,7 +11,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of voters: 1 or 3. A three-node cluster tolerates one node failure.
+# The number of voters: 1, 3 or 5. A three-node cluster tolerates one node failure.
 replicas: 3
 # Allows an upgrade that deletes voters' pods. Set it only after they have left the cluster.
 confirmScaleDown: false

@@ -155,6 +155,15 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert "would delete voters" in run("helm", "template", "hexhub", CHART, *existing, code=1)
     assert render("confirmScaleDown: true", *existing)
 
+    # Enlarging the volumes deletes the StatefulSet, but not its pods.
+    del installed["/apis/apps/v1/namespaces/default/statefulsets/hexhub"]
+    pods = [f"/api/v1/namespaces/default/pods/hexhub-{number}" for number in range(5)]
+    installed |= {path: {"apiVersion": "v1", "kind": "Pod"} for path in pods[:3]}
+    assert render("replicas: 3", *existing)
+    installed |= {path: {"apiVersion": "v1", "kind": "Pod"} for path in pods}
+    assert "from 5 replicas to 3" in run("helm", "template", "hexhub", CHART, *existing, code=1)
+    assert render("replicas: 5", *existing)
+
 
 PAST, FUTURE = "2020-01-01T00:00:00Z", "2100-01-01T00:00:00Z"
 """Old and recent times. A future one stays recent on a slow machine."""

@@ -90,8 +90,8 @@ def recover(
         value,
         as_json,
         f"Recovered {'the tables' if missing else 'all data'} up to index {index}, term {term}. Writes that only "
-        f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
-        "With shared storage or scheduled backups, then run `hexhub takeover`.",
+        f"{', '.join(others)} acknowledged are lost. Start this node, run `hexhub takeover`, "
+        "and then join new nodes to it.",
     )
 
 

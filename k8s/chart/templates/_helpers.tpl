@@ -76,14 +76,19 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- end -}}
 {{- end }}
 
-{{/* Deleted pods remain Raft members. The ConfigMap has the size even while no pod is running. */}}
+{{/* Deleted pods remain Raft members. The ConfigMap has the size even while no pod is running.
+Pods outlive their StatefulSet while the volumes are enlarged. */}}
 {{- define "hexhub.checkQuorum" -}}
-{{- $pods := lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name | dig "spec" "replicas" 0 -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name -}}
+{{- $pods := dig "spec" "replicas" 0 $set -}}
+{{- range until (ternary 16 0 (empty $set)) -}}
+{{- if lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Values.name .) }}{{ $pods = add1 . }}{{ end -}}
+{{- end -}}
 {{- $expected := lookup "v1" "ConfigMap" .Release.Namespace .Values.name | dig "data" "CLUSTER_EXPECT" 0 -}}
 {{- $members := max $pods $expected -}}
 {{- if and (lt (int64 .Values.replicas) (int64 $members)) (not .Values.confirmScaleDown) -}}
 {{- $effect := ternary "lose the quorum" "delete voters" (le (mul 2 .Values.replicas) $members) -}}
-{{- fail (printf "Scaling from %d replicas to %d would %s. First run `hexhub cluster status --wait --mirror`, and `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas) $effect) -}}
+{{- fail (printf "Scaling from %d replicas to %d would %s. To retain the voters, set replicas to their number (1, 3 or 5). Otherwise, run `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas) $effect) -}}
 {{- end -}}
 {{- end }}
 
