@@ -290,11 +290,15 @@ async def test_change_names_its_target_only_beside_another_node(machine, tmp_pat
         implicit = {"DATA_DIR": "", "HOME": str(tmp_path / "home")}
         await node.hub.user("mara")
         machine.register(machine.data, machine.data)
-        alone = await node("key", "create", "c", "--user", "mara", **implicit)
+        alone = await node(
+            "key", "create", "c", "--user", "mara", "--permission", "api", **implicit
+        )
         assert (alone.code, alone.err) == (0, "")
         (machine.home / "hex_hub1").mkdir(parents=True)
-        output = await node("key", "create", "a", "--user", "mara", **implicit)
+        output = await node(
+            "key", "create", "a", "--user", "mara", "--permission", "api", **implicit
+        )
         assert (output.code, len(output.out.split())) == (0, 1)
         assert output.err == f"hexhub: target: the systemd service ({machine.data})\n"
         assert (await node("user", "list", **implicit)).err == ""
-        assert (await node("key", "create", "b", "--user", "mara")).err == ""
+        assert (await node("key", "create", "b", "--user", "mara", "--permission", "api")).err == ""

@@ -412,6 +412,15 @@ ROWS = [
         [("form", "/admin/repositories/quota", {"repository": "acme", "mebibytes": "10.000"})],
     ),
     Row(
+        Kind.REPLACED_ITEM,
+        "note: This replaced the quota of acme, which had: a limit of 10,485,760 bytes.",
+        [
+            *commands("quota set acme --bytes 20M"),
+            ("admin_api", "PUT /quotas/acme", {"bytes": 20 << 20}),
+        ],
+        given=[run("quota set acme --bytes 10M")],
+    ),
+    Row(
         Kind.EXHAUSTED_QUOTA,
         "warning: acme has already used up this quota. New releases will be rejected.",
         [
