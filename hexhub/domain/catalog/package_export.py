@@ -123,9 +123,11 @@ def blocked_releases(view: View, export: Export, name: str) -> release_rules.Blo
     return hosted_verdicts.blocked_releases(view, export.repository, name, export.now)
 
 
-def build_entry(view: View, export: Export, name: str, versions: Collection[str]) -> bytes:
+def build_entry(
+    view: View, export: Export, name: str, versions: Collection[str], hub_url: str = ""
+) -> bytes:
     """Encode `packages/NAME` with those of `versions` that can be exported. Raises NotFound."""
-    package = registry.package(view, export.repository, name)
+    package = registry.package(view, export.repository, name, hub_url=hub_url)
     if package is None:
         raise NotFound(f"there is no package {name}")
     allowed = set(versions) - blocked_releases(view, export, name).keys()

@@ -158,7 +158,12 @@ async def read_object(
 async def sign_entry(call: Call, *, package: str, versions: list[str]) -> StreamResponse:
     """Return the signed `packages/NAME` with those of `versions` that can be exported."""
     payload = await read_in_thread(
-        call.hub.store, package_export.build_entry, _find_export(call), package, versions
+        call.hub.store,
+        package_export.build_entry,
+        _find_export(call),
+        package,
+        versions,
+        call.hub.url,
     )
     return Response(body=await _sign(call, payload), content_type=BYTES)
 

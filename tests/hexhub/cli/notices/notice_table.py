@@ -242,7 +242,7 @@ ROWS = [
         Kind.RENAMED_KEY,
         "note: The new key is named ci-2, because the key ci exists.",
         [
-            *commands(CREATE_KEY),
+            *commands(f"{CREATE_KEY} --preset fetch"),
             ("admin_api", "POST /keys", {"name": "ci", "org": "acme"}),
             ("form", "/orgs/acme/keys", {"key": "ci", "preset": "fetch"}),
         ],

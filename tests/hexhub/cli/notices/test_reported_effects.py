@@ -94,7 +94,8 @@ async def test_suggestions_name_only_what_the_caller_may_read(scene):
     await scene.run("org member add acme vera --role admin")
     for query, name in hidden.items():
         assert f"Did you mean {name}?" in (await browser.get(f"/dashboard/downloads?{query}")).text
-    assert "Did you mean acme/twin?" in (await browser.get("/projects?package=twin")).text
+    # A bare name searches every repository that the caller can read, so it needs no suggestion.
+    assert not re.search("Did you mean|zenith", (await browser.get("/projects?package=twin")).text)
 
 
 async def test_only_a_deny_rule_that_names_the_vendor_blocks_its_release(scene):
