@@ -100,7 +100,8 @@ def test_a_clone_without_the_selector_stops(ready, config):
     for script in ("mix deps.get", "mix deps.update --all", PUBLISH, "mix hex.user auth"):
         assert_stops(ready, script, MISSING)
     signing_in = "owner add ex_core bo", "retire ex_core 1.0.0 other", "organization key acme list"
-    for task in (*signing_in, "docs fetch"):
+    reading = "docs fetch", "info ex_core", "package fetch ex_core 1.0.0 --organization acme"
+    for task in (*signing_in, *reading):
         assert_stops(ready, f"mix hex.{task}", MISSING)
     for script in (EDITOR.format(""), "HUB_PROFILE=off mix do help + deps.get"):
         assert_stops(ready, script, MISSING)
