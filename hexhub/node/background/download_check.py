@@ -49,9 +49,10 @@ class DownloadCheck:
             self._failures.clear()
         else:
             self._turn += 1
-        # Damage counts once per object, and only for a release that still exists.
+        # Damage counts once per object, and only while a row references it and no upstream has it.
+        irreplaceable = tarballs if hub.offline else published
         faults = {
-            each for each in self._failures if not isinstance(each, bytes) or each in published
+            each for each in self._failures if not isinstance(each, bytes) or each in irreplaceable
         }
         is_failing = len(self._failures) >= TRIES and len(faults) > 1
         problem = self._describe_problem() if is_failing else ""

@@ -15,6 +15,7 @@ from hexhub.node.background import download_check
 from hexhub.storage.backends import backend_of, cache_usage, layers_of
 from hexhub.storage.disk import disk_reserve, local
 from hexhub.timings import Timings
+from tests.hexhub import hubs
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import cache_file, find_task, path_of, publish, run_task
 from tests.hexhub.storage.s3_settings import settings
@@ -180,6 +181,16 @@ async def test_the_mirror_replaces_its_lost_files_but_not_unreadable_storage(
     assert all(await site.answers())
     break_files(monkeypatch, site.folder, raising(errno.EIO))
     assert not (await site.answers(STEPS_PER_MINUTE))[-1]
+
+
+async def test_an_offline_hub_cannot_replace_lost_mirror_files(tmp_path):
+    async with hubs.running(tmp_path, upstream_enabled="true", offline="true") as hub:
+        task, folder = find_task(hub, "download_check"), backend_of(hub.hub.storage).folder
+        first, second = [await cache_file(hub, body) for body in (b"one", b"other")]
+        path_of(folder, first).unlink()
+        assert (await answer_after(STEPS_PER_MINUTE, hub, task)).can_download
+        path_of(folder, second).unlink()
+        assert (await answer_after(STEPS_PER_MINUTE, hub, task)).can_download is False
 
 
 async def test_a_readable_mirror_hides_no_lost_releases_and_one_read_ends_the_alarm(hub, site):
