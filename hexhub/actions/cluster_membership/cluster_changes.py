@@ -117,6 +117,8 @@ async def apply(hub: Hub, change: MemberChange) -> Outcome:
     except NotJoined as error:
         raise StateConflict(str(error)) from error
     except NoLeader as error:
+        if node.status().disk_read_only:  # the others may well have a leader
+            raise _disk_refusal(change) from error
         raise Unavailable(
             "the cluster has no leader and nothing was changed: start the unreachable voters. If a "
             "majority is permanently lost, use `hexhub cluster recover`"
@@ -275,11 +277,15 @@ async def _record_request(
             "writing the audit record timed out, and the members are unchanged: try again"
         ) from error
     except (DiskFull, DiskReadOnly) as error:
-        verb = "remove" if change.removes else change.action
-        raise Unavailable(
-            "this node's disk cannot store the audit record, and nothing was changed: run "
-            f"`hexhub cluster {verb} {change.name}` on another member"
-        ) from error
+        raise _disk_refusal(change) from error
+
+
+def _disk_refusal(change: MemberChange) -> Unavailable:
+    verb = "remove" if change.removes else change.action
+    return Unavailable(
+        "this node's disk cannot store the audit record, and nothing was changed: run "
+        f"`hexhub cluster {verb} {change.name}` on another member"
+    )
 
 
 async def _commit(hub: Hub, change: MemberChange, voter_ids: frozenset[str] | None) -> None:

@@ -143,6 +143,8 @@ def describe_cluster(state: dict[str, Any]) -> str:
         return f"{state['node']} is not part of the live hub."
     if len(state["members"]) == 1 and voters:
         return f"This hub runs on one node, {state['node']}, and tolerates no failure."
+    if not state["quorum"] and state["node"] in state.get("read_only_members", ()):
+        return "This node is paused by its read-only disk. Check the quorum on another member."
     counts = f"{sum(each['reachable'] for each in voters)} of {len(voters)} voters are reachable"
     if not state["quorum"]:
         return f"{counts}. This node has no quorum, so writes fail."
@@ -173,7 +175,7 @@ def _versions(members: list[dict[str, Any]]) -> Finding:
 
 def check_members(state: dict[str, Any]) -> Iterator[Finding]:
     """Report each other member's reachability and replication lag."""
-    refused = dict(state.get("refused", {}))
+    refused, read_only = dict(state.get("refused", {})), state.get("read_only_members", ())
     for member in state["members"]:
         if (name := member["name"]) == state["node"]:
             continue
@@ -185,7 +187,9 @@ def check_members(state: dict[str, Any]) -> Iterator[Finding]:
                 f"{member['role']}, {pluralize(member['lag'], 'entry', 'entries')} behind, version {version}",
                 "",
             )
-        elif name in state.get("read_only_members", ()):
+        elif state["node"] in read_only:
+            continue  # this node's own pause is the cause
+        elif name in read_only:
             result, cause = ("bad", "paused, because its disk is read-only", REPAIR), "disk_full"
         elif member.get("replica"):
             result = "note", "read replica, unreachable; the quorum is unaffected", REACH

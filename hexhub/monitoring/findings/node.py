@@ -74,7 +74,9 @@ def _report_part(part: str, state: dict[str, Any], reason: str | None) -> Findin
     """The node's `reason` is only its first one, so a drain must not explain a failing part."""
     cause, fix = part, state.get("advice", MANUAL)
     message = state.get("reason") or reason or "unavailable"
-    if part == "cluster" and state.get("state", "active") == "active":
+    if part == "cluster" and reason == "disk read-only":  # the others may well have a quorum
+        cause, message, fix = "disk_full", "this node is paused", "repair the data disk"
+    elif part == "cluster" and state.get("state", "active") == "active":
         cause, message, fix = "no_quorum", "no quorum: this node reaches no leader", QUORUM_FIX
     elif part == "tables" and UNREADY.get(message, ("",))[0] != "tables":
         cause, message, fix = "disk_full", "the database cannot be written", "check the data disk"

@@ -207,6 +207,8 @@ class Findings:
             elif member.reachable:
                 version = member.version or "unknown"
                 yield _unchecked_member(name, f"it has sent no results (version {version})")
+            elif node.status().disk_read_only:
+                yield _unchecked_member(name, f"{self._health.name} is paused")
             elif f"member {name}" not in failed:
                 cause = "replica_unreachable" if member.replica else "unreachable"
                 yield replace(_unchecked_member(name, "it is unreachable"), fix=REACH, cause=cause)

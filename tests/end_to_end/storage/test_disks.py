@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -187,6 +188,11 @@ def test_a_member_with_a_read_only_disk_serves_reads_while_the_others_take_write
             report = others[0].try_command(command).stdout
             assert "paused, because its disk is read-only" in report
             assert "HEXHUB_CLUSTER_PORT" not in report
+        until(lambda: "Check the quorum" in broken.try_command("status").stdout, "its own report")
+        for command in ("status", "doctor", "cluster leave"):
+            report = broken.try_command(*command.split()).text
+            assert not re.search("quorum-loss|cluster recover|unreachable", report), report
+        assert "`hexhub cluster remove hub1` on another member" in report
         assert broken.stop() == 0
         disk.mend()
         broken.start()
