@@ -7,14 +7,16 @@ from functools import wraps
 
 from aiohttp.web import StreamResponse
 
+from cluster import Transaction
 from hexhub.domain.accounts import permissions, users
 from hexhub.domain.catalog import owners, publishing_rules
+from hexhub.domain.core import change_notices
 from hexhub.domain.publishing import releases
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.schema import Organization
+from hexhub.schema import Organization, Owner
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import (
     edit_forms,
@@ -94,13 +96,25 @@ async def unretire(call: Call) -> None:
 
 @routes.post(PATH + "/owner", allow=RECENTLY_AUTHENTICATED)
 @_form_handler("who", "level")
-async def add_owner(call: Call) -> None:
-    """Add an owner, or change a level."""
+async def add_owner(call: Call) -> str | None:
+    """Add an owner, or change an owner's level after a confirmation."""
     who, level = form_text(call, "who"), form_text(call, "level") or None
     _require_account(call, who)
-    await lockouts.transact(
-        call, owners.put, call.origin, *_package_key(call), who, level, transfer=False, now=call.now
-    )
+
+    def put(tx: Transaction) -> str | None:
+        key = _package_key(call)
+        levels = {row.username: row.level for row in tx.scan(Owner, *key)}
+        owner = owners.put(tx, call.origin, *key, who, level, transfer=False, now=call.now)
+        if (before := levels.get(owner.username)) is None:
+            return None
+        if before != owner.level and call.body.get(lockouts.FIELD) != "yes":
+            problem = f"{owner.username} is already an owner, with the level {before}."
+            problem += f" This changes it to {owner.level}."
+            lockouts.confirm(call, change_notices.preview_lockouts(tx))  # one question is enough
+            lockouts.confirm_text(call, problem)
+        return f"{owner.username} is an owner, with the level {owner.level}."
+
+    return await lockouts.transact(call, put)
 
 
 @routes.post(PATH + "/disown", allow=RECENTLY_AUTHENTICATED)

@@ -5,8 +5,9 @@ from msgspec.structs import replace
 
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import mail_queue
-from hexhub.schema import Delivery, Hook, Invitation, Mail, Policy, Publisher, Quota, Rule
+from hexhub.schema import Delivery, Hook, Invitation, Mail, Owner, Policy, Publisher, Quota, Rule
 from tests.hexhub.browser import Browser
+from tests.hexhub.packages import package
 
 PASSWORD = "a good password"
 PUBLISHING, POLICIES, TAB = (
@@ -53,6 +54,21 @@ async def test_an_outdated_form_undoes_nothing(hub, browser):
     assert stored() == ("block", ("test/**",))
     await browser.submit(warning, PUBLISHING)
     assert stored() == ("off", ("test/**",))
+
+
+async def test_adding_an_owner_again_asks_before_it_changes_the_level(hub, mara, browser):
+    def level():
+        return next(row.level for row in rows(hub, Owner) if row.username == "tomas")
+
+    await mara.post("/api/orgs/acme/members", {"name": "tomas", "role": "read"})
+    await mara.publish(package("ledger"), repository="acme")
+    tab, action = "/packages/acme/ledger?show=manage", "/manage/acme/ledger/owner"
+    await browser.send(tab, action, who="tomas", level="maintainer")
+    warning = await browser.send(tab, action, who="Tomas", level="full")
+    assert (warning.status, level()) == (422, "maintainer")
+    assert "already an owner, with the level maintainer" in warning.text
+    saved = await browser.open((await browser.submit(warning, action)).location)
+    assert ("with the level full" in saved.text, level()) == (True, "full")
 
 
 async def test_a_taken_policy_name_links_to_the_policy(hub, mara, browser):
