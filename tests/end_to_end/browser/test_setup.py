@@ -37,6 +37,17 @@ def test_each_choice_shows_one_block(page: Page, hub: Filled) -> None:
         assert shown.get_attribute("aria-label").startswith(f"{tool}, {place}: ")
 
 
+def test_selecting_a_repository_retains_the_tool_and_the_place(mara_page: Page) -> None:
+    mara_page.goto("/setup")
+    choices = [mara_page.get_by_role("radio", name=name, exact=True) for name in ("rebar3", "CI")]
+    for choice in choices:
+        choice.check()
+    for repository in ("Public packages only", "acme"):
+        with mara_page.expect_navigation():
+            mara_page.click(f".side .choices a:has-text('{repository}')")
+        assert all(choice.is_checked() for choice in choices)
+
+
 def _run(script: str, folder: Path, **variables: str) -> None:
     home = folder.parent / "home"
     home.mkdir(exist_ok=True)

@@ -94,6 +94,19 @@ if (problem) {
   problem.scrollIntoView({ block: "center" });
 }
 
+// The setup page's links to other repositories retain the selected build tool and place.
+for (const questions of document.querySelectorAll(".setup .questions")) {
+  const retain = () => {
+    for (const link of document.querySelectorAll(".side .choices a")) {
+      const query = new URLSearchParams(link.search);
+      for (const input of questions.querySelectorAll(":checked")) query.set(input.name, input.value);
+      link.search = query;
+    }
+  };
+  questions.addEventListener("change", retain);
+  addEventListener("pageshow", retain); // after the browser has restored the selection
+}
+
 // Show the local time on hover.
 for (const time of document.querySelectorAll("time[datetime]")) {
   const date = new Date(time.dateTime);
