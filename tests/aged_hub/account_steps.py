@@ -126,7 +126,7 @@ async def use_two_factor(site: Site) -> None:
     await site.form("/dashboard/security/recovery", by=browser)
     other = Browser(site.hub)
     page = await site.form("/login", {"username": BUSY, "password": PASSWORD}, by=other)
-    fields = page.form("/login/code").fields | {"code": grants.code(site.hub, secret)}
+    fields = page.form("/login/code").fields | {"code": grants.code(site.hub, secret, 1)}
     await site.form("/login/code", fields, by=other)
     await site.form("/login/confirm", {"password": PASSWORD}, by=other)
     await site.form("/dashboard/security/off", {"code": grants.code(site.hub, secret)}, by=browser)

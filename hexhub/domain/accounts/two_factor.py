@@ -52,14 +52,17 @@ def confirm(
     now: datetime,
     *,
     keep: str | None = None,
+    used_steps: tuple[int, ...] = (),
 ) -> None:
     """Enable the second factor after the caller verified a code for `secret`. Raises NotFound.
 
-    Browser sessions other than `keep` never presented it, and are revoked.
+    Browser sessions other than `keep` never presented it, and are revoked. `used_steps` has the
+    time step of the verified code, which cannot sign in afterward.
     """
     row = tx.get(TwoFactor, username)
     if row is None or row.secret != secret:
         raise NotFound
+    row = msgspec.structs.replace(row, used_steps=used_steps)
     tx.put(msgspec.structs.replace(row, confirmed=True, recovery_hashes=recovery_hashes))
     audit.record(tx, origin, "security.update", audit_params.user(users.find(tx, username)), now)
     _notify(tx, username, "two_factor_enabled", now)

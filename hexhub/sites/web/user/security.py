@@ -111,10 +111,10 @@ async def confirm(call: Call) -> StreamResponse:
     if factor is None:
         return pages.redirect(_status_page(call))
     try:
-        right = otp.matches(call, factor, form_text(call, "code"))
+        step = otp.verify_code(call, factor, form_text(call, "code"))
     except TooManyRequests as error:
         return _setup(call, factor, str(error), 429)
-    if not right:
+    if step is None:
         return _setup(call, factor, WRONG, 422)
     codes = _new_codes()
     await call.hub.store.transact(
@@ -125,6 +125,7 @@ async def confirm(call: Call) -> StreamResponse:
         tuple(otp.recovery_hash(call.hub, code) for code in codes),
         call.now,
         keep=require_session(call)[1].id,
+        used_steps=(step,),
     )
     return pages.page(
         "user/dashboard_recovery.html", codes=codes, fresh=True, back=enrollment.return_path(call)
