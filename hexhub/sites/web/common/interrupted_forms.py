@@ -68,7 +68,7 @@ def save(call: Call, response: StreamResponse) -> None:
         if isinstance(value, str) and name != "csrf" and name not in SECRETS
     }
     # A consent must be given on the page that describes it, and a file cannot be retained.
-    is_whole = not call.route.pattern.startswith("/oauth/") and not any(
+    is_whole = not call.route.pattern.startswith(("/oauth/", "/invitation")) and not any(
         isinstance(value, bytes) for value in call.body.values()
     )
     form = Interrupted(
@@ -106,6 +106,12 @@ def to_offer(call: Call | None) -> list[Interrupted]:
 def clear_if_offered(call: Call | None, response: StreamResponse) -> None:
     """Delete the cookie once a page has offered its forms, or another account has signed in."""
     if call is not None and _is_due(call):
+        discard(call, response)
+
+
+def discard(call: Call, response: StreamResponse) -> None:
+    """Delete the cookie."""
+    if is_saved(call):
         browser_sessions.set_cookie(call.hub, response, _cookie(call), "", 0)
 
 

@@ -21,7 +21,7 @@ from hexhub.errors import HubError
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
-from hexhub.schema import SpentToken
+from hexhub.schema import Membership, SpentToken, User
 from hexhub.sites.web.common import browser_sessions, flash, pages, return_paths
 
 REPEATABLE = frozenset({"/login", "/admin/backups/download"})
@@ -36,6 +36,8 @@ ALREADY_SUBMITTED = "This form was already submitted, and was not applied again.
 class _Result:
     response: Response
     expires_at: datetime
+    roles: frozenset[str]
+    """The response is not sent again once its user has lost one of these."""
 
 
 _results: dict[tuple[str, str, str | None], asyncio.Future[_Result | None]] = {}
@@ -49,7 +51,7 @@ async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
     key = node, id, call.visitor  # after a sign-out, the next user cannot reload a secret
     while (first := _results.get(key)) is not None:
         result = await asyncio.shield(first)
-        if result is not None and call.now < result.expires_at:
+        if result is not None and call.now < result.expires_at and result.roles <= _roles(call):
             return _copy(result.response)
         if _results.get(key) is first:
             del _results[key]
@@ -60,7 +62,7 @@ async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
     submission, result = Submission(token, partial(_runs_in, asyncio.current_task())), None
     reset = CURRENT.set(submission)
     try:
-        response = await handler(call)
+        response = await _run(call, handler)
         if not submission.is_pending:
             result = _retain(call, response)
         # A response that another member relays is already the first one.
@@ -75,10 +77,34 @@ async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
         CURRENT.reset(reset)
         submission.is_pending = False
         future.set_result(result)
-        if result is None:
-            _results.pop(key, None)
-        elif len(_results) > RESULTS_MAX:
-            del _results[next(each for each, found in _results.items() if found.done())]
+        _prune(call.now)
+
+
+async def _run(call: Call, handler: Handler) -> StreamResponse:
+    """An edit form's handler replaces the fields, but a repeat must be forwarded as it was sent."""
+    body = call.body
+    try:
+        return await handler(call)
+    finally:
+        call.body = body
+
+
+def _prune(now: datetime) -> None:
+    """Delete expired responses first, so that redirects do not displace a page with a secret."""
+    finished = {key: found.result() for key, found in _results.items() if found.done()}
+    live = [key for key, result in finished.items() if result and now < result.expires_at]
+    for key in finished.keys() - live[-RESULTS_MAX:]:
+        del _results[key]
+
+
+def _roles(call: Call) -> frozenset[str]:
+    """Read the stored roles, because the form itself may have changed them."""
+    with call.hub.store.view() as view:
+        if call.session is None or (user := view.get(User, call.actor.name or "")) is None:
+            return frozenset()
+        rows = view.find(Membership, "user", user.username)
+        roles = [f"{row.organization} {row.role}" for row in rows]
+    return frozenset(("user", "admin" if user.admin else "user", *roles))
 
 
 def _runs_in(task: object) -> bool:
@@ -109,7 +135,7 @@ def _retain(call: Call, response: StreamResponse) -> _Result | None:
         return None
     is_redirect = response.status == 303
     lifetime = timedelta(seconds=flash.MAX_AGE_S) if is_redirect else sessions.CONFIRMED_FOR
-    return _Result(_copy(response), call.now + lifetime)
+    return _Result(_copy(response), call.now + lifetime, _roles(call))
 
 
 def _copy(response: Response) -> Response:

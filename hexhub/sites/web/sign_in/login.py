@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Link
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.web.common import browser_sessions, pages, return_paths
+from hexhub.sites.web.common import browser_sessions, interrupted_forms, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,
     SIGNED_IN,
@@ -350,4 +350,5 @@ async def sign_out(call: Call) -> StreamResponse:
         )
     response = pages.redirect("/")
     browser_sessions.clear_session_cookie(call, response)
+    interrupted_forms.discard(call, response)
     return response

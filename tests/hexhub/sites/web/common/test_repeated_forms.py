@@ -2,14 +2,15 @@
 
 import asyncio
 import re
+from functools import partial
 
 import pytest
 
-from hexhub.domain.accounts import suspension, two_factor
+from hexhub.domain.accounts import suspension, two_factor, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.http import otp
-from hexhub.schema import AuditRecord, Session, TwoFactor
-from hexhub.sites.web.common import interrupted_forms
+from hexhub.schema import AuditRecord, Hook, Session, TwoFactor
+from hexhub.sites.web.common import interrupted_forms, repeated_forms
 from tests.hexhub import grants, hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.sites.web.orgs import invitation_links
@@ -149,3 +150,75 @@ async def test_only_an_administrator_cancels_a_password_link(hub):
     assert (await Browser(hub).get(link)).status == 200
     await hub.hub.store.transact(suspension.suspend, OPERATOR, "tomas", hub.hub.now())
     assert "is suspended" in (await Browser(hub).get(await password_link(root, "tomas"))).text
+
+
+@pytest.mark.parametrize("loss", ["admin", "role", "membership"])
+async def test_a_secret_cannot_be_reloaded_after_its_permission_has_ended(hub, loss):
+    boss = await hub.user("boss", admin=True)
+    await hub.organization("acme", boss)
+    browser = await signed_in(hub, admin=loss == "admin")
+    await boss.post("/api/orgs/acme/members", {"name": "mara", "role": "admin"})
+    url = "/admin/webhooks" if loss == "admin" else "/orgs/acme/webhooks"
+    reload = partial(browser.submit, await browser.get(url), url, url="https://ci.example.org/hook")
+    first = await reload()
+    await hub.organization("north", await hub.user("tomas"))
+    await browser.send("/orgs", "/orgs", name="south")
+    assert (first.status, first.text) == (200, (await reload()).text)
+
+    if loss == "admin":
+        await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", False, hub.hub.now())
+    elif loss == "role":
+        await boss.post("/api/orgs/acme/members/mara", {"role": "read"})
+    else:
+        await boss.delete("/api/orgs/acme/members/mara")
+    assert (await reload()).status == 303
+    assert len(rows(hub, Hook)) == 1
+
+
+async def test_retained_responses_expire_and_are_bounded(hub, monkeypatch):
+    monkeypatch.setattr(repeated_forms, "_results", results := {})
+    browser, url = await signed_in(hub), "/dashboard/keys"
+    reload = partial(browser.submit, await browser.get(url), url, name="ci", api="read")
+    first = await reload()
+    monkeypatch.setattr(repeated_forms, "RESULTS_MAX", 3)
+    for number in range(5):
+        hub.clock.advance(61)
+        await browser.send("/orgs", "/orgs", name=f"team{number}")
+    assert len(results) == 2
+    assert (await reload()).text == first.text
+    for number in range(5):
+        await browser.send(url, url, name=f"key{number}", api="read")
+    assert len(results) == 3
+
+
+async def test_a_sign_out_discards_an_interrupted_form(hub):
+    browser = await signed_in(hub)
+    page = await browser.get("/dashboard/keys")
+    hub.clock.advance(3601)
+    prompt = await browser.submit(page, "/dashboard/keys", name="abandoned", api="read")
+    assert interrupted_forms.COOKIE in browser.cookies
+    await browser.send(prompt.location, "/logout")
+    assert interrupted_forms.COOKIE not in browser.cookies
+
+
+async def test_an_interrupted_invitation_does_not_retain_its_secret(tmp_path):
+    async with hubs.running(tmp_path, hexhub_require_two_factor="true") as hub:
+        await hub.organization("acme", await hub.user("boss"))
+        link = await invitation_links.link_for(hub)
+        browser = await signed_in(hub)
+        assert "/dashboard/security" in (await browser.send(link, "/invitation")).location
+        text = (await browser.get("/dashboard")).text
+        assert NOT_SAVED in text
+        assert link.partition("key=")[2] not in text
+
+
+async def test_the_enrollment_code_does_not_sign_in(hub):
+    browser = await signed_in(hub)
+    begun = await browser.send("/dashboard/security", "/dashboard/security/begin")
+    code = grants.code(hub, otp.decrypt_secret(hub.hub, rows(hub, TwoFactor)[0]))
+    assert (
+        await browser.send(begun.location, "/dashboard/security/confirm", code=code)
+    ).status == 200
+    other = Browser(hub)
+    page = await other.submit(await other.sign_in("mara", PASSWORD), "/login/code", code=code)
+    assert (page.status, "hexhub" in other.cookies) == (401, False)

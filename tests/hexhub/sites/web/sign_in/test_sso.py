@@ -16,7 +16,7 @@ from hexhub.backup import reencryption
 from hexhub.domain.accounts import emails, organizations, pending_members, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.schema import Email, Identity, Membership, User
+from hexhub.schema import Email, Identity, Key, Membership, User
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
@@ -154,6 +154,19 @@ async def test_sensitive_pages_reauthenticate_at_the_provider(hub, acme, browser
     acme.override = {}
     assert (await visit(browser, acme, again)).location == "/dashboard/delete"
     assert (await browser.get("/dashboard/delete")).status == 200
+
+
+async def test_a_form_is_offered_again_after_reauthentication(hub, acme, browser):
+    await visit(browser, acme)
+    page, keys = await browser.get("/dashboard/keys"), "/dashboard/keys"
+    hub.clock.advance(3601)
+    prompt = await browser.submit(page, keys, name="laptop", preset="fetch")
+    assert (await browser.get(prompt.location)).status == 200
+    done = await visit(browser, acme, f"/login/sso?again&return={keys}")
+    offer = await browser.get(done.location)
+    assert ("not saved yet" in offer.text, rows(hub, Key)) == (True, [])
+    await browser.submit(offer, keys)
+    assert [key.name for key in rows(hub, Key)] == ["laptop"]
 
 
 async def test_a_second_factor_reauthenticates_when_auth_time_is_missing(hub, acme, browser):
