@@ -133,7 +133,7 @@ async def use_two_factor(probe):
     await probe.post(f"{page}/recovery", by=by)
     form = await probe.post("/login", account("careful"), by=probe.world.browsers[0])
     ticket = re.findall(r'name="ticket" value="([^"]+)"', form.body.decode())[0]
-    await probe.post("/login/code", {"ticket": ticket, "code": grants.code(probe.hub, secret)})
+    await probe.post("/login/code", {"ticket": ticket, "code": grants.code(probe.hub, secret, 1)})
     await probe.post(f"{page}/off", {"code": grants.code(probe.hub, secret)}, by=by)
 
 
