@@ -30,11 +30,10 @@ MIX_GUARD = "guard.exs"
 `runtime.exs`, and stops without one. It allows a machine that already uses the hub, such as a bot,
 and an unpacked package, which has no `config/`: `mix archive.install` runs `deps.get` in it."""
 GUARDED_TASKS = (
-    *("deps.get", "deps.update", "hex.docs", "hex.info", "hex.organization", "hex.owner"),
-    *("hex.package", "hex.publish", "hex.retire", "hex.user"),
+    *("deps.get", "deps.update", "hex.audit", "hex.docs", "hex.info", "hex.organization"),
+    *("hex.outdated", "hex.owner", "hex.package", "hex.publish", "hex.retire", "hex.user"),
 )
-"""In a fresh clone, these send a private name to a repository, or start or refresh a sign-in.
-The other tasks that read the registry first require fetched dependencies."""
+"""These can send a private name to a repository, or start or refresh a sign-in."""
 EMBEDDED = (
     *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
     *("config_path.exs", "mix_edits.exs", "project_dependencies.exs", "fetch_check.exs"),

@@ -106,6 +106,8 @@ def test_a_clone_without_the_selector_stops(ready, config):
     for script in (EDITOR.format(""), "HUB_PROFILE=off mix do help + deps.get"):
         assert_stops(ready, script, MISSING)
     assert_fetches(ready, f". ~/.hexhub/{HUB}/env.sh; mix deps.get")
+    for task in ("outdated", "audit"):  # these need fetched dependencies
+        assert_stops(ready, f"mix hex.{task}", MISSING)
 
 
 def test_a_clone_with_only_the_selector_uses_the_hub(ready):

@@ -203,7 +203,7 @@ def test_the_script_edits_supported_project_files_automatically(machine, case):
     printed = machine.run(EDIT)
 
     assert expected in read(machine, file), printed
-    assert file != "mix.exs" or read(machine, file).count('["hexhub", ') == 10
+    assert file != "mix.exs" or read(machine, file).count('["hexhub", ') == 12
     assert not re.search("still needs|was not changed", printed)
 
 
