@@ -1,10 +1,10 @@
 """Measure how reads scale with members and with `HEXHUB_WORKERS`, each process on a share of a core.
 
-    python -m bench.serving.scaling [--members 1 3 5 9] [--workers 1 4] [--share 0.1] [--seconds 10]
+    python -m bench.serving.scaling [--members 1 3 5 9] [--workers 1 4] [--share 0.1] [--seconds 4]
 
 Clients with API keys repeat the requests of `sample_project` installs, with private packages, through
 the generated HAProxy file. The shares keep the machine from being the limit, and nginx is the control
-for that method. Needs root, wrk, nginx and haproxy, and takes about ten minutes.
+for that method. Needs root, wrk, nginx and haproxy, and takes about eight minutes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import mean
+from statistics import mean, median
 
 from bench.mirror.cached_installs import cpu_us
 from bench.mirror.installs import Deployment
@@ -93,8 +93,7 @@ class Site:
         """Return the median round, after one without a limit that fills the caches."""
         with self.proxy(servers) as url:
             self.load(url, processes, servers)
-            time.sleep(SETTLE_S)
-            idle = sum(idle_cores(servers, self.seconds))
+            idle = sum(idle_cores(servers, self.seconds)) if servers[0] in self.hub.nodes else 0
             with cpu_shares.limited(servers, share):
                 runs = [self.load(url, processes, servers) for _ in range(ROUNDS)]
         return replace(sorted(runs, key=lambda each: each.rate)[ROUNDS // 2], idle=idle)
@@ -134,12 +133,20 @@ def fill(hub: Deployment, projects: Sequence[Project]) -> list[wrk.Request]:
 
 def idle_cores(servers: Sequence[BenchNode], seconds: int) -> list[float]:
     """The share of a core that each server uses without clients."""
+    time.sleep(SETTLE_S)
     before = [cpu_us([each]) for each in servers]
     time.sleep(seconds)
     return [
         (cpu_us([each]) - start) / seconds / 1e6
         for each, start in zip(servers, before, strict=True)
     ]
+
+
+def cost_alone(site: Site) -> float:
+    """The CPU µs per read of one member that has a whole core, while the others get no reads."""
+    member = site.hub.nodes[-1:]
+    with site.proxy(member) as url:
+        return median(site.load(url, 1, member).us_per_read for _ in range(ROUNDS))
 
 
 def shared_cost(site: Site) -> tuple[object, ...]:
@@ -150,13 +157,11 @@ def shared_cost(site: Site) -> tuple[object, ...]:
         members, key=lambda each: each.environment["NODE_NAME"] != name
     )
     with site.proxy(others) as url:
-        site.load(url, len(others), [])
         busy = [site.load(url, len(others), [leader, follower]) for _ in range(ROUNDS)]
-    time.sleep(SETTLE_S)
     idle, rate = idle_cores([leader, follower], site.seconds), mean(each.rate for each in busy)
     used = [mean(each.cores[at] for each in busy) for at in range(2)]
     shares = (f"{each:.1%}" for pair in zip(idle, used, strict=True) for each in pair)
-    return len(members), f"{rate:,.0f}", *shares, f"{(used[0] - idle[0]) / rate * 1e6:.2f}"
+    return f"{rate:,.0f}", *shares, f"{(used[0] - idle[0]) / rate * 1e6:.2f}"
 
 
 def control(site: Site, requests: Sequence[wrk.Request], count: int, share: float) -> Run:
@@ -200,7 +205,7 @@ def main() -> None:
     parser.add_argument("--members", type=int, nargs="*", default=[1, 3, 5, 9])
     parser.add_argument("--workers", type=int, nargs="*", default=[1, 4])
     parser.add_argument("--share", type=float, default=0.1)
-    parser.add_argument("--seconds", type=int, default=10)
+    parser.add_argument("--seconds", type=int, default=4)
     options = parser.parse_args()
     nginx.needed()
     key = signing_key.generate()
@@ -229,19 +234,21 @@ def main() -> None:
             script = wrk.script(folder / "installs.lua", requests)
             yield Site(hub, script, folder, options.seconds), requests
 
-    members, controls, costs, workers = {}, {}, [], {}
+    members, controls, workers = {}, {}, {}
+    costs: list[tuple[object, ...]] = []
     for count in options.members:
         with deployed(count) as (site, requests):
             members[count] = site.limited(site.hub.nodes, options.share, count)
             controls[count] = control(site, requests, count, options.share)
-            costs += [shared_cost(site)] if count >= 3 else []
+            alone = f"{cost_alone(site):.0f}"
+            costs.append((count, alone, *(shared_cost(site) if count >= 3 else [""] * 6)))
             print(count, members[count], controls[count], costs[-1:], file=sys.stderr)
     for count in options.workers:
         with deployed(1, WORKERS=str(count)) as (site, _):
             workers[count] = site.limited(site.hub.nodes, options.share, count)
     show("members", members, controls)
     head = ("leader, idle", "leader", "follower, idle", "follower", "leader's µs per read")
-    tables.show(("members", "reads per second elsewhere", *head), costs)
+    tables.show(("members", "µs per read on one", "reads per second elsewhere", *head), costs)
     show("processes of one node", workers)
 
 

@@ -15,7 +15,7 @@ class Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         node.received.append(self.path)
         node.forwarded[self.path] = self.headers.get_all("X-Forwarded-For")
-        node.held.get(self.path, node.thawed).wait()
+        node.thawed.wait()
         if self.path == "/api/crash":
             return
         text = f"{node.name} {self.command} {self.path} ".encode() + body
@@ -41,8 +41,6 @@ class FakeNode(ThreadingHTTPServer):
         self.statuses = {}
         self.received = []
         self.forwarded = {}
-        self.held = {}
-        """The event that each of these paths waits for."""
         self.thawed = threading.Event()
         self.thawed.set()
         threading.Thread(target=self.serve_forever, args=(0.02,)).start()

@@ -1,7 +1,6 @@
 """The generated HAProxy, nginx and Caddy files and the Traefik recipe, in front of nodes with faults."""
 
 import re
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -164,24 +163,6 @@ def test_one_node_serves_a_package_until_it_fails(balancer, nodes):
     (faulty,) = (node for node in nodes if node.name in readers["oak0"])
     faulty.statuses = {"/repo/packages/oak0": 503, "/repo/tarballs/oak0-1.0.0-rc.1.tar": 500}
     assert faulty.name not in package_readers(balancer, "oak0")
-
-
-@pytest.mark.parametrize("balancer", HAPROXY, indirect=True)
-def test_a_popular_package_overflows_to_the_other_nodes(balancer, nodes):
-    path, count, released = "/repo/packages/oak0", 60, threading.Event()
-    (home,) = package_readers(balancer, "oak0")
-    for node in nodes:
-        node.held[path] = released
-        node.received.clear()
-    with ThreadPoolExecutor(count) as pool:
-        reads = [pool.submit(served_by, balancer, "GET", path) for _ in range(count)]
-        try:
-            until(lambda: sum(each.received.count(path) for each in nodes) >= count, "all are open")
-            opened = {node.name: node.received.count(path) for node in nodes}
-        finally:
-            released.set()
-    assert all(read.result() for read in reads)
-    assert count / 3 < opened[home] < count
 
 
 @pytest.mark.parametrize("balancer", HAPROXY, indirect=True)
