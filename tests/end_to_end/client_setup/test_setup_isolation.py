@@ -190,8 +190,8 @@ def test_a_project_without_a_selector_fails_the_status_and_does_not_publish_to_h
 
     del laptop.environment["HEX_API_URL"]
     refused = laptop.try_run("rm -r config && mix hex.publish package --organization acme --yes")
-    assert refused.code != 0
-    assert {each.host for each in laptop.requests if each.path.startswith("/api")} == {HUB}
+    assert (refused.code, laptop.requests) == (1, [])
+    assert "lacks the HexHub selector" in refused.text
 
 
 def test_limited_keys_build_and_publish(world, laptop):
