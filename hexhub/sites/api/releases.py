@@ -8,6 +8,7 @@ from datetime import date
 from aiohttp.web import StreamResponse
 
 from hexhub.actions import secret_scanning
+from hexhub.derived.table_scans import read_in_thread
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import downloads, owners, public_packages
 from hexhub.domain.core import validation
@@ -181,11 +182,16 @@ async def _publish(
     published = await hub.store.transact_after(
         storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
     )
+    release = (
+        published.row.release if isinstance(published, approvals.Staged) else published.release
+    )
+    unsatisfied = None
+    if any(each.repository == release.repository for each in release.requirements):
+        # This reads every release of each sibling.
+        unsatisfied = await read_in_thread(hub.store, requirements.find_unsatisfied, release)
     if isinstance(published, approvals.Staged):
-        with hub.store.view() as view:
-            warnings = storing.message(), requirements.find_unsatisfied(view, published.row.release)
-        return api_approvals.publish_response(call, published, "; ".join(filter(None, warnings)))
-    release = published.release
+        warnings = "; ".join(filter(None, (storing.message(), unsatisfied)))
+        return api_approvals.publish_response(call, published, warnings)
     if (found := storing.message()) is not None:
         call.message = responses.quoted_message(found)
     if read.warnings and call.message is None:
@@ -198,8 +204,8 @@ async def _publish(
         is_new = published.is_new_package and not (owner and release.repository == PUBLIC)
         if warning := private_names.find_warning(view, call.actor, release, is_new=is_new):
             responses.prepend_message(call, warning)
-        if warning := requirements.find_unsatisfied(view, release):
-            responses.prepend_message(call, warning)
+    if unsatisfied:
+        responses.prepend_message(call, unsatisfied)
     return responses.resource(
         call,
         value,
