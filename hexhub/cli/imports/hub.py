@@ -24,6 +24,11 @@ HIDDEN = (
     "the source's API lists this release, but its registry omits it: lift any rule that blocks "
     "it there, and run this again"
 )
+BLOCKED = "blocked releases"
+BLOCKED_UNKNOWN = (
+    "the registry lists no packages, but it omits blocked ones: to confirm that the organization "
+    "is empty, check --api, and use a key with api:read"
+)
 DOCS_NOT_SERVED = "the source's API lists them, but their archive is not found: check the key"
 
 
@@ -139,7 +144,7 @@ class HubSource:
         hidden = await self._hidden_versions() if self._client.place.organization else {}
         if "/repos/" in self._client.place.registry_url:
             text = "are detected only with the server's root URL and --organization"
-            self._report.tolerate("blocked releases", text)
+            self._report.tolerate(BLOCKED, text)
         index = await self._client.versions()
         if index is None:
             return hidden
@@ -152,7 +157,7 @@ class HubSource:
             listed = await self._client.api_releases()
         except (Unverifiable, SourceUnavailable) as error:
             self._report.tolerate(
-                "blocked releases",
+                BLOCKED,
                 f"{error}, so a release that its registry omits would not be noticed",
             )
             return {}
@@ -172,7 +177,11 @@ class HubSource:
         """Report a run that cannot have read the private packages that it was meant to copy."""
         client, report = self._client, self._report
         is_public = client.place.organization is None and client.repository in (None, PUBLIC)
-        if not self._names:
+        if not self._names and client.place.organization:
+            # Its signed list is empty, but that omits a package whose releases are all blocked.
+            if BLOCKED in report.warnings and await client.is_hexhub():
+                report.unverified["source"] = BLOCKED_UNKNOWN
+        elif not self._names:
             text = f"no packages were found: check the URL; {ORGANIZATION_ADVICE}"
             if await client.is_hexhub():
                 report.unverified["source"] = text

@@ -106,6 +106,30 @@ async def test_only_the_public_repository_is_unverified_until_confirmed(
     assert (await migration.run_guide(for_hexhub=False, more="--repository hexpm")).code == 0
 
 
+async def test_an_empty_organization_succeeds_only_if_it_is_known_to_be_empty(migration):
+    source = migration.source
+    await source.organization("zenith", migration.nora)
+    await migration.node.hub.organization("zenith", migration.mara)
+
+    async def run(*permissions):
+        key = await source.key("zenith", "repository:zenith", *permissions, organization=True)
+        (migration.folder / "old.key").write_text(key.authorization)
+        more = "--organization zenith --repository zenith --json"
+        done = await migration.run_guide(for_hexhub=True, more=more)
+        return done.code, json.loads(done.out)
+
+    code, report = await run("api:read")
+    assert (code, report["unverified"], report["warnings"]) == (0, {}, {})
+    code, report = await run()
+    assert (code, "api:read" in report["unverified"]["source"]) == (10, True)
+
+    assert (await migration.nora.publish(package("hidden"), repository="zenith")).status == 201
+    async with serving(source) as old:
+        assert (await old("rules", "deny", "zenith/hidden")).code == 0
+    code, report = await run("api:read")
+    assert (code, "hidden 1.0.0" in json.dumps(report)) == (10, True)
+
+
 async def test_another_server_keeps_its_exit_codes(migration):
     registry = Registry("hexpm")
     with registry.serve() as url:
