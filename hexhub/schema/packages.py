@@ -123,11 +123,6 @@ class Release(Record, kw_only=True):
         return self.backport_licenses if self.licenses is None else self.licenses
 
     @property
-    def known_publisher(self) -> str | None:
-        """The publisher to show. An import stores a substitute, because its source names none."""
-        return self.publisher if self.provenance else None
-
-    @property
     def is_placeholder(self) -> bool:
         """Whether it only holds an application's docs. Publishers set this, so it grants nothing."""
         return self.build_tools == ("docs",)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 import subprocess
 from pathlib import Path
 
@@ -23,6 +25,12 @@ def check(node: RunningNode) -> None:
     for version in ("1.0.0", "1.1.0"):
         path = f"/tarballs/decimal-{version}.tar"
         assert node.request("GET", path).body == package("decimal", version)
+        release = node.request("GET", f"/api/packages/decimal/releases/{version}")
+        assert json.loads(release.body)["publisher"]["username"] == "mara"
+    for page in ("/packages/decimal", "/packages/decimal?show=versions", "/"):
+        html = node.request("GET", page, headers={"Accept": "text/html"})
+        assert re.search(rb"by\s+<a[^>]*mara", html.body), page
+    assert b"<name>mara</name>" in node.request("GET", "/feeds/packages/decimal.xml").body
     assert node.request("GET", "/docs/decimal-1.0.0.tar.gz").body == docs()
     key = node.create_key("mara", "api", name="after")
     reader = node.create_key("mara", "repositories", name="reader")

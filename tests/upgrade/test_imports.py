@@ -34,6 +34,8 @@ def test_an_import_by_0_3_is_repaired_after_the_upgrade(tmp_path):
             node.root = ROOT
             node.stop()
             node.restart()
+            release = node.request("GET", "/api/packages/oak/releases/1.0.0")
+            assert json.loads(release.body)["publisher"] is None
             code, report = run(*static)
             assert (code, report["counts"]) == (0, {"release there": 2, "dependencies repaired": 1})
             code, report = run(*hub)

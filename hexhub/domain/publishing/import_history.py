@@ -11,7 +11,7 @@ from itertools import takewhile
 
 from cluster import View
 from hexhub.domain.core import events
-from hexhub.schema import PUBLIC, AuditRecord, Organization, Owner
+from hexhub.schema import PUBLIC, AuditRecord, Organization, Owner, Release
 
 USER_AGENT = "hexhub import"
 
@@ -83,6 +83,21 @@ def concerns(record: AuditRecord, repository: str) -> bool:
         return repository in (params["from"], params["to"])
     package = params.get("package")
     return isinstance(package, dict) and package.get("repository") == repository
+
+
+def known_publisher(view: View, release: Release) -> str | None:
+    """The publisher to show. An import stores a substitute, because its source names none."""
+    if release.provenance or release.publisher is None:
+        return release.publisher
+    if release.licenses is not None:  # stored since 0.5.0, when only imports lacked provenance
+        return None
+    # The first release stored no provenance, so only the log distinguishes its imports.
+    published = (
+        each.params["release"]["version"]
+        for each in view.scan(AuditRecord, events.format_timestamp(release.created_at))
+        if each.action == "release.publish" and not _is_import(each)
+    )
+    return release.publisher if release.version in published else None
 
 
 def _is_import(record: AuditRecord) -> bool:

@@ -24,6 +24,7 @@ from hexhub.derived.release_lists import ReleaseList, ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.accounts import users
 from hexhub.domain.catalog import packages, release_meta
+from hexhub.domain.publishing import import_history
 from hexhub.schema import Downloads, Package, Release
 from hexhub.services.search import query as query_syntax
 from hexhub.services.search.names import NameQuery
@@ -311,7 +312,7 @@ def _summarize(
             each.repository,
             each.package,
             each.version,
-            each.known_publisher,
+            import_history.known_publisher(view, each),
             each.created_at,
             (each.meta or meta).description or "",
             each.retirement is not None,

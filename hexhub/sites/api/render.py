@@ -12,6 +12,7 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, owners, packages, snippets
 from hexhub.domain.core import provenance
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.publishing import import_history
 from hexhub.domain.rules import policies
 from hexhub.hub import Hub
 from hexhub.schema import (
@@ -242,6 +243,7 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
     """Render a release for the publish response."""
     base = f"{package_html_url(hub, release.repository, release.package)}"
     docs = docs_html_url(hub, release.repository, release.package)
+    publisher = import_history.known_publisher(view, release)
     return {
         "version": release.version,
         "checksum": release.outer_checksum.hex(),
@@ -261,7 +263,7 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
         ),
         "meta": _release_meta(release),
         "downloads": None,
-        "publisher": _who_minimal(hub, view, name) if (name := release.known_publisher) else None,
+        "publisher": _who_minimal(hub, view, publisher) if publisher else None,
     }
 
 

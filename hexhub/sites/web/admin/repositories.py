@@ -10,6 +10,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.domain.accounts import orphaned_packages
 from hexhub.domain.catalog import owners, public_packages
 from hexhub.domain.lifecycle import removals
+from hexhub.domain.publishing import import_history
 from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
@@ -129,6 +130,9 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         if package is None:
             raise NotFound(f"Package {name[:100]} was not found in {repository[:100]}.")
         found = owners.all_of(view, package)
+        published_by = {
+            each.version: import_history.known_publisher(view, each) for each in releases
+        }
         is_orphaned = repository == PUBLIC and orphaned_packages.is_orphaned(view, name)
         allowed = view.get(AllowedName, name, repository)
         retains_name = removals.retains_name(view, repository, name)
@@ -141,6 +145,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         status=422 if errors else 200,
         package=package,
         releases=releases,
+        published_by=published_by,
         choices=[
             ("", "Entire package"),
             *((each.version, each.version) for each in releases),

@@ -9,6 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
 from hexhub.derived import time_slices
+from hexhub.domain.publishing.import_history import known_publisher
 from hexhub.errors import NotFound
 from hexhub.formats.text.control_characters import for_markup
 from hexhub.http.call import Call
@@ -127,13 +128,16 @@ async def _package(call: Call, repository: str, file: str) -> Response:
         call.hub.store, lambda view: visibility.releases_of(call.hub, view, found)
     )
     rows = sorted(releases.all, key=lambda each: each.created_at, reverse=True)
-    entries = [
-        (
-            PublishedRelease(repository, name, each.version, each.known_publisher, each.created_at),
-            (each.meta or found.meta).description or "",
-        )
-        for each in rows[:ENTRIES]
-    ]
+    with call.hub.store.view() as view:
+        entries = [
+            (
+                PublishedRelease(
+                    repository, name, each.version, known_publisher(view, each), each.created_at
+                ),
+                (each.meta or found.meta).description or "",
+            )
+            for each in rows[:ENTRIES]
+        ]
     inside = "" if repository == PUBLIC else f"{repository}/"
     path = f"/feeds/packages/{inside}{name}.xml"
     feed = _feed(

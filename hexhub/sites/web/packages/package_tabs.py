@@ -12,7 +12,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
 from hexhub.domain.catalog import downloads, owners, package_history, packages, publishing_rules
 from hexhub.domain.core import audit, provenance
-from hexhub.domain.publishing import reviewers, secret_scans
+from hexhub.domain.publishing import import_history, reviewers, secret_scans
 from hexhub.domain.publishing.releases import REASONS
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
@@ -98,7 +98,9 @@ def _sidebar_context(
             latest = call.hub.search.packages.downloads.of_today(view, today).get(key, {})
         counted = counted.as_of_tomorrow(sum(latest.values()))
         owned_by = _owners(view, package)
+        publisher = import_history.known_publisher(view, release)
     return {
+        "publisher": publisher,
         "owners": owned_by,
         "provenance": provenance.summarize(build_provenance) if build_provenance else None,
         "sources_url": provenance.repository_url(build_provenance) if build_provenance else None,
@@ -124,6 +126,7 @@ async def _versions(
         sums = {
             each.version: downloads.including_today(view, each, call.now.date()) for each in listed
         }
+        published_by = {each.version: import_history.known_publisher(view, each) for each in listed}
     available, mirror = values["available"], call.hub.mirror
     # The cached versions reveal what the hub's users depend on.
     is_shown = not found.ours and not call.actor.anonymous
@@ -132,6 +135,7 @@ async def _versions(
         "listed": listed,
         "pager_of": pager_of,
         "sums": sums,
+        "published_by": published_by,
         "unproven": found.listed.without_ci,
         "previous": {each.version: _diff_base(available, each) for each in listed},
         "comparable": diff.selectable_versions(available),
