@@ -167,23 +167,17 @@ def _require_complete(value: dict[str, Any]) -> None:
 
 
 def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
-    """Fail if objects are missing, unless a named file lists them: scripts expect exit code 0."""
+    """Fail if objects are missing. Call it last, so that it never blocks a restore."""
     _warn_about_omitted(len(value["omitted"]))
-    if _is_incremental(value) and isinstance(location, Path):
-        if lacking := len(value["missing"]) + value["lost_files"]:
-            raise Failed(
-                f"objects that are missing or corrupt in the backup: {lacking}. If this is a copy, "
-                "copy the directory again, with `rsync --checksum`. Otherwise, run "
-                "`hexhub backup run --rescan` on a hub that still has them",
-                ExitCode.PARTIAL,
-            )
-    elif isinstance(location, S3Url) or location.is_dir() or value["unreadable"]:
-        _require_complete(value)
-    elif value["missing"]:
-        click.echo(
-            f"hexhub: {pluralize(len(value['missing']), 'object is', 'objects are')} missing from the backup",
-            err=True,
+    lacking = len(value["missing"]) + value["lost_files"]
+    if lacking and _is_incremental(value) and isinstance(location, Path):
+        raise Failed(
+            f"objects that are missing or corrupt in the backup: {lacking}. If this is a copy, "
+            "copy the directory again, with `rsync --checksum`. Otherwise, run "
+            "`hexhub backup run --rescan` on a hub that still has them",
+            ExitCode.PARTIAL,
         )
+    _require_complete(value)
 
 
 def _is_incremental(value: dict[str, Any]) -> bool:

@@ -51,7 +51,7 @@ async def test_restore_lists_a_missing_object_before_it_replaces_the_hub(tmp_pat
     assert (await restore(tmp_path, file.parent, "--dry-run")).code == 0
     last_object.unlink()
     trial = await restore(tmp_path, file, "--dry-run")
-    assert (trial.code, printed_json(trial)["missing"]) == (0, [last_object.name])
+    assert (trial.code, printed_json(trial)["missing"]) == (10, [last_object.name])
     assert not list(tmp_path.glob("data/replaced-*"))
 
     done = await restore(tmp_path, file.parent)

@@ -373,7 +373,7 @@ async def test_the_verify_command_lists_missing_objects(filled_hub, tmp_path):
     path = await backup(filled_hub, tmp_path / "b")
     result = await asyncio.to_thread(CliRunner().invoke, verify, [str(path)])
     output = result.output
-    assert result.exit_code == 0
+    assert result.exception.code == 10
     assert f"{path}: incomplete," in output
     assert f"missing  {lost.name}" in output
 
@@ -434,7 +434,7 @@ async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
     }
     command = [sys.executable, "-m", "hexhub", "backup", "restore", str(path)]
     output = await asyncio.to_thread(node.run, command, cwd=node.ROOT, environment=environment)
-    assert output.code == 0, output
+    assert output.code == (10 if storage == "new" else 0), output
     assert ("missing from the configured storage" in output.stderr) == (storage == "new")
 
 
