@@ -246,7 +246,8 @@ class LockCheck:
         if facts.release is not None or facts.not_checked or facts.withheld:
             return None
         text = "release not found" if facts.package else "package not found"
-        return Finding("unknown", "medium", "missing", text)
+        # It may be malware that the upstream removed before this hub cached the package.
+        return Finding("unknown", "high", "missing", text)
 
     def _with_update(
         self,

@@ -55,6 +55,11 @@ async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_
     assert sarif["runs"][0]["results"][0]["level"] == "error"
 
 
+async def test_a_release_that_the_hub_does_not_know_fails_by_default(node, tmp_path):
+    output = await check(node, tmp_path, mix_lock({"acorn": "1.1.0"}))
+    assert (output.code, "high: acorn 1.1.0" in output.out) == (REFUSED, True), output
+
+
 async def test_an_invalid_lock_file_or_unreachable_hub_is_an_error(
     node: Node, tmp_path: Path
 ) -> None:
