@@ -25,10 +25,7 @@ HIDDEN = (
     "it there, and run this again"
 )
 BLOCKED = "blocked releases"
-BLOCKED_UNKNOWN = (
-    "the registry lists no packages, but it omits blocked ones: to confirm that the organization "
-    "is empty, check --api, and use a key with api:read"
-)
+API_ADVICE = "check --api, use a key with api:read, and run this again"
 DOCS_NOT_SERVED = "the source's API lists them, but their archive is not found: check the key"
 
 
@@ -177,10 +174,11 @@ class HubSource:
         """Report a run that cannot have read the private packages that it was meant to copy."""
         client, report = self._client, self._report
         is_public = client.place.organization is None and client.repository in (None, PUBLIC)
-        if not self._names and client.place.organization:
-            # Its signed list is empty, but that omits a package whose releases are all blocked.
-            if BLOCKED in report.warnings and await client.is_hexhub():
-                report.unverified["source"] = BLOCKED_UNKNOWN
+        if client.place.organization:
+            # Its signed list is complete, except for packages whose releases are all blocked.
+            needs_api = self._scope.owners or not self._names
+            if needs_api and BLOCKED in report.warnings and await client.is_hexhub():
+                report.unverified[BLOCKED] = f"{report.warnings.pop(BLOCKED)}: {API_ADVICE}"
         elif not self._names:
             text = f"no packages were found: check the URL; {ORGANIZATION_ADVICE}"
             if await client.is_hexhub():

@@ -121,7 +121,7 @@ async def test_an_empty_organization_succeeds_only_if_it_is_known_to_be_empty(mi
     code, report = await run("api:read")
     assert (code, report["unverified"], report["warnings"]) == (0, {}, {})
     code, report = await run()
-    assert (code, "api:read" in report["unverified"]["source"]) == (10, True)
+    assert (code, "api:read" in report["unverified"]["blocked releases"]) == (10, True)
 
     assert (await migration.nora.publish(package("hidden"), repository="zenith")).status == 201
     async with serving(source) as old:
