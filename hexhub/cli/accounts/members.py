@@ -5,9 +5,10 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.accounts.org import org
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import example
-from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.formats.configuration import group_advice
 from hexhub.formats.text.control_characters import for_terminal
 
@@ -54,6 +55,8 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
     if value["role"] != role:
         text = group_advice.still_has_role(value["username"], value["role"])
     show(value, as_json, text)
+    if value["role"] != role:
+        raise Failed("the role was not lowered", ExitCode.INVALID)
 
 
 @member.command("remove")
@@ -81,6 +84,8 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
         if canceled := value.get(f"canceled_{kind}"):
             text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"
     show(value, as_json, text)
+    if value.get("may_have_access"):
+        raise Failed("no membership was revoked", ExitCode.INVALID)
 
 
 @member.command("list")

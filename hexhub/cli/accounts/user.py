@@ -8,10 +8,11 @@ from typing import Any
 import click
 
 from hexhub.cli.accounts.access_review import format_block, format_report
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
-from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.formats.configuration import group_advice
 
@@ -152,7 +153,8 @@ def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None
     )
     text = f"{name} is {'no longer ' if remove else ''}an administrator"
     if remove and value["user"]["admin"]:
-        text = group_advice.still_administrator(name)
+        show(value, as_json, group_advice.still_administrator(name))
+        raise Failed("the role was not revoked", ExitCode.INVALID)
     show(value, as_json, text)
 
 

@@ -65,6 +65,8 @@ class OffboardingReport:
     """The user's public packages that have no active full owner."""
     not_removed: str | None = None
     """Why a request to remove a member did not end a membership. Callers must show this."""
+    may_have_access: bool = False
+    """Whether the user remains a member, or the name may be a mistake for a member's."""
 
     @property
     def key_names(self) -> list[str]:

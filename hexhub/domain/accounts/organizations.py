@@ -286,7 +286,7 @@ def remove_member(
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
         return offboarding.OffboardingReport(
-            not_removed=group_advice.still_member(user.username, name)
+            not_removed=group_advice.still_member(user.username, name), may_have_access=True
         )
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
@@ -312,6 +312,7 @@ def remove_member(
 
 
 def _report_non_member(view: View, name: str, who: str) -> offboarding.OffboardingReport:
+    is_repetition = False
     if view.get(ExpectedMember, name, who.lower()) is not None:
         reason = (
             f"{who} is a pending member of {name}. "
@@ -319,9 +320,13 @@ def _report_non_member(view: View, name: str, who: str) -> offboarding.Offboardi
         )
     elif "@" in who:
         reason = f"no member of {name} has the public email address {who}. Use the username."
+    elif view.get(User, who.lower()) or view.get(FormerUser, who.lower()):
+        reason, is_repetition = f"{who} is not a member of {name}.", True
     else:
-        reason = f"{who} is not a member of {name}."
-    return offboarding.OffboardingReport(not_removed=f"No member was removed: {reason}")
+        reason = f"{who} is not a member of {name}, and no user has that name. Check the spelling."
+    return offboarding.OffboardingReport(
+        not_removed=f"No member was removed: {reason}", may_have_access=not is_repetition
+    )
 
 
 def _has_one_member(view: View, name: str, near: str) -> bool:

@@ -81,7 +81,8 @@ async def set_role(call: Call, *, role: str) -> object:
 @routes.delete(MEMBERS + "/{who}", allow=WRITE)
 @Spec(
     returns=(
-        """{username: str, not_removed: str|null, keys_left=remaining_keys: [str],
+        """{username: str, not_removed: str|null, may_have_access: bool,
+    keys_left=remaining_keys: [str],
     canceled_invitations: [str], canceled_approvals: [str], warnings: [str]}""",
         {"remaining_grants": [GRANT], "remaining_ownerships": [OWNERSHIP]},
     )
@@ -98,6 +99,7 @@ async def remove(call: Call) -> object:
     return {
         "username": call.path["who"],
         "not_removed": report.not_removed,
+        "may_have_access": report.may_have_access,
         "keys_left": report.key_names,
         "canceled_invitations": report.invitations,
         "canceled_approvals": report.approvals,

@@ -288,12 +288,14 @@ async def test_a_removal_that_leaves_access_is_not_confirmed(node):
     form = {"csrf": page.form("/admin/users/new").fields["csrf"], "who": "vera", "role": ""}
 
     await operate(node, users.set_admin, "vera", True)
-    assert "still an administrator" in (await node("user", "admin", "vera", "--remove")).out
+    output = await node("user", "admin", "vera", "--remove")
+    assert (output.code, "still an administrator" in output.out) == (5, True)
     await operate(node, users.set_admin, "vera", True)
     assert "still an administrator" in (await browser.post("/admin/users/vera/demote", form)).text
     assert "from a group" in (await browser.post("/admin/users/vera/demote", form)).text
 
-    assert "still a member" in (await node("org", "member", "remove", "acme", "vera")).out
+    output = await node("org", "member", "remove", "acme", "vera")
+    assert (output.code, "still a member" in output.out) == (5, True)
     for path in ("/orgs/acme/members/vera", "/admin/organizations/acme/members"):
         await operate(node, organizations.add_member, "acme", "vera", "write")
         assert "still a member" in (await browser.post(path, form)).text
@@ -313,7 +315,7 @@ async def test_a_demotion_that_a_group_overrides_is_not_confirmed(node):
         page = await browser.post(path, {"csrf": csrf, "who": "vera", "role": "read"})
         assert "still has the admin role" in page.text
     output = await node("org", "member", "role", "acme", "vera", "read")
-    assert (output.code, "still has the admin role" in output.out) == (0, True)
+    assert (output.code, "still has the admin role" in output.out) == (5, True)
     response = await node.mara.post(f"{ORG}/members/vera", {"role": "read"})
     assert "still has the admin role" in response.headers["x-hex-message"]
 
@@ -322,16 +324,22 @@ async def test_a_demotion_that_a_group_overrides_is_not_confirmed(node):
 async def test_removing_a_non_member_reports_that_nothing_changed(node):
     await node.hub.user("olaf")
     await operate(node, pending_members.add_pending, "acme", "nina", "read")
-    for who, reason in {
-        "verra": "is not a member",
-        "olaf": "is not a member",
-        "hidden@example.org": "Use the username",
-        "nina": "is a pending member",
+    await node.hub.user("gone")
+    assert (await node("user", "delete", "gone", "--yes")).code == 0
+    for who, (code, reason) in {
+        "verra": (5, "no user has that name"),
+        "olaf": (0, "is not a member"),
+        "Olaf": (0, "is not a member"),
+        "gone": (0, "is not a member"),
+        "hidden@example.org": (5, "Use the username"),
+        "nina": (5, "is a pending member"),
     }.items():
         output = await node("org", "member", "remove", "acme", who)
-        assert output.code == 0
-        assert output.out.startswith("No member was removed")
+        assert output.code == code, output
+        assert "No member was removed" in output.out
         assert reason in output.out
+    output = await node("org", "member", "remove", "acme", "verra", "--json")
+    assert (output.code, json.loads(output.out)["may_have_access"]) == (5, True)
 
 
 @pytest.mark.extended
