@@ -373,7 +373,7 @@ async def test_the_verify_command_lists_missing_objects(filled_hub, tmp_path):
     path = await backup(filled_hub, tmp_path / "b")
     result = await asyncio.to_thread(CliRunner().invoke, verify, [str(path)])
     output = result.output
-    assert result.exception.code == 10
+    assert result.exception.exit_code == 10
     assert f"{path}: incomplete," in output
     assert f"missing  {lost.name}" in output
 
