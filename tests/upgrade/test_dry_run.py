@@ -138,7 +138,7 @@ def test_the_actions_of_this_release_are_printed_as_plain_text(monkeypatch):
 
 def test_a_release_may_require_no_action(tmp_path, monkeypatch):
     (page := tmp_path / "upgrade.md").write_text("# Upgrade\n\n## Upgrade to 9.0.0\n\nNo action.\n")
-    monkeypatch.setattr(upgrade_preview, "PAGE", str(page))
+    monkeypatch.setattr(upgrade_preview, "PAGES", [str(page)])
     assert list(upgrade_preview.actions_after("0.1.0")) == []
 
 
