@@ -19,6 +19,8 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
     first = _first_release(options)
     applicable = {name for name, each in ACTIONS.items() if release_order(each.release) > first}
     found = [each if each.action in applicable else replace(each, action="") for each in found]
+    # A state that is correct on a new hub needs a decision here, and only a note shows its fix.
+    found = [replace(e, level="note") if e.action and e.level == "ok" else e for e in found]
     yield from found
     needed = {"schema", *(each.check for each in ACTIONS.values())}
     if checks := ", ".join(sorted(incomplete & needed)):

@@ -19,22 +19,28 @@ from cluster.offline import view_unchanged
 from hexhub import __version__
 from hexhub.cli.common.hub_version import release_order
 from hexhub.cli.diagnostics.checks_local import CLOSED_MIRROR
+from hexhub.cli.diagnostics.checks_network import check_smtp
 from hexhub.cli.framework.node import Failed, Options, format_table, show
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
 from hexhub.config.loading import CLOSED_UPSTREAM
 from hexhub.domain.accounts import publisher_authority, stopped_publishers
+from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import cluster_version, settings
+from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.configuration.rule_names import cite
 from hexhub.mirror.operator_tasks import blocked_preview
 from hexhub.mirror.operator_tasks.blocked_preview import CachedRelease, Preview
 from hexhub.mirror.upstream_trust import UpstreamTrust
+from hexhub.monitoring.findings.access import check_exposed_keys
 from hexhub.monitoring.findings.backups import NEEDS_PASSPHRASE
+from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.packages import check_public_choice
 from hexhub.node.wiring.components import bucket_of
 from hexhub.node.wiring.mirrors import key_loader, upstream_settings
 from hexhub.runtime.local.ownership import restore_ownership
-from hexhub.schema import schema
+from hexhub.schema import PUBLIC, Package, schema
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.client import check_extra
@@ -67,6 +73,7 @@ def show_preview(options: Options, as_json: bool) -> None:
         with view_unchanged(directory, schema) as view:
             releases = asyncio.run(_evaluate_rules(config, view))
             stopped = _list_stopped_publishers(view)
+            detected = list(_detect_actions(config, view))
             first = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
     except (ClusterError, OSError) as error:
         raise Failed(f"a node would not start: {error}") from None
@@ -75,15 +82,14 @@ def show_preview(options: Options, as_json: bool) -> None:
     # The data does not record the release that last ran, so this is a lower bound.
     installed = max(first, cluster_version.oldest_release(found.schema), key=release_order)
     notes = dict(notes_after(installed))
-    is_closed = config.sources["anonymous_read"] == CLOSED_UPSTREAM
     needs_downtime = _describe_downtime(found)
     lines = [
         f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
         f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
         "\n".join(_describe_migration(found)) or "no migration is needed",
         *([needs_downtime] if needs_downtime else []),
-        *([f"{CLOSED_MIRROR.message}: {CLOSED_MIRROR.fix}"] if is_closed else []),
-        *_describe_backups(config, found),
+        *(f"{each.message}: {each.fix}" for each in detected),
+        *_describe_archives(config, found),
         *_describe_releases(releases),
         *(["\nthese trusted publishers will stop or remain stopped:", *stopped] if stopped else []),
         *([MEMBER_NOTE] if len(found.members) > 1 else []),
@@ -110,9 +116,21 @@ def _describe_downtime(found: Plan) -> str | None:
     )
 
 
-def _describe_backups(config: Config, found: Plan) -> Iterator[str]:
+def _detect_actions(config: Config, view: View) -> Iterator[Finding]:
+    """Yield the actions of this release that `doctor` would list after the upgrade."""
+    # After the migration, or with a quota of zero, the hub already refuses them.
+    will_refuse = public_packages.is_allowed(view) and public_packages.choice(view) is None
+    has_packages = any(view.scan(Package, PUBLIC))
+    yield from check_public_choice({"is_default": will_refuse, "has_packages": has_packages})
+    yield from check_exposed_keys(secret_scans.exposed_keys(view, SYSTEM_CLOCK.now()))
+    if config.sources["anonymous_read"] == CLOSED_UPSTREAM:
+        yield CLOSED_MIRROR
     if config.backup_dir and config.secret_is_generated and not config.backup_passphrase:
-        yield f"{NEEDS_PASSPHRASE.message}: {NEEDS_PASSPHRASE.fix}"
+        yield NEEDS_PASSPHRASE
+    yield from (each for each in check_smtp(config) if each.action)
+
+
+def _describe_archives(config: Config, found: Plan) -> Iterator[str]:
     has_archives = isinstance(config.backup_dir, Path) and config.backup_type == "archive"
     if has_archives and config.storage_type != "local" and found.schema < FULL_ARCHIVES_SCHEMA:
         yield (
