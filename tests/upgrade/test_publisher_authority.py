@@ -94,7 +94,9 @@ def check_migrated(node, jobs):
         "leavers_own": ("user:ann", "user:ann"),
         "leavers_shared": ("user:ann", "operator"),
     }
-    node.command("publisher", "reassign", "leavers_shared", row["id"])
+    restart = f"publisher reassign hexpm/leavers_shared {row['id']}"
+    assert f"restart it with: hexhub {restart}\n" in node.try_command("doctor").stdout
+    node.command(*restart.split())
     jobs.check(node, ["leavers_shared"], (201, 200))
 
 

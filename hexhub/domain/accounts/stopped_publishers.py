@@ -24,16 +24,21 @@ def describe(
     if not problems:
         return None
     grant = grants.from_publisher(view, row)
-    revoked = next((name for name, each in row.grantors.items() if each == NO_GRANTOR), None)
-    # Restarting a publisher must not renew a revoked grant in passing.
-    fetch = None if publisher_authority.owner_problem(view, row, now) else revoked
     return ChangeNotice(
         KIND,
         f"The publisher {grant.name} {problems}.",
         f"A hub administrator can remove it with `{grant.command}`, or restart it with: "
-        f"{publisher_authority.reassign_command(view, row, now, fetch)}",
+        f"{restart_command(view, row, now)}",
         administrators_of=readers,
     )
+
+
+def restart_command(view: View, row: Publisher, now: datetime) -> str:
+    """Return the command that resolves a publisher's problems."""
+    revoked = next((name for name, each in row.grantors.items() if each == NO_GRANTOR), None)
+    # Restarting a publisher must not renew a revoked grant in passing.
+    fetch = None if publisher_authority.owner_problem(view, row, now) else revoked
+    return publisher_authority.reassign_command(view, row, now, fetch)
 
 
 def report_package(tx: Transaction, repository: str, package: str, now: datetime) -> None:

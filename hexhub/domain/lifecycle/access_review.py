@@ -19,6 +19,7 @@ from hexhub.domain.accounts import (
     orphaned_packages,
     publisher_authority,
     sso_confirmation,
+    stopped_publishers,
     users,
 )
 from hexhub.domain.accounts.grant_kinds import Entry
@@ -51,6 +52,8 @@ class Concern:
 
     grant: Grant
     reason: str
+    restart_command: str | None = None
+    """For a trusted publisher that cannot publish or fetch."""
 
 
 def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
@@ -184,18 +187,21 @@ def concerns(view: View, now: datetime) -> list[Concern]:
     """Return the grants that their creator is no longer permitted to create, with reasons."""
     found = []
     for entry in _active(view, grant_kinds.entries(view, now), now):
-        grant, row = entry.grant, entry.row
+        grant, row, restart = entry.grant, entry.row, None
         if isinstance(row, Publisher):
             row = publisher_authority.load(view, row)
             grant = grants.from_publisher(view, row)
-            reason = _publisher_problem(view, row, grant, now)
+            if reason := _access_problem(view, row, now):
+                restart = stopped_publishers.restart_command(view, row, now)
+            else:
+                reason = _publisher_problem(view, row, grant, now)
         elif isinstance(row, Key) and grant.organization:
             role = key_permissions.role_to_grant(grant.organization, row.permissions)
             reason = _creator_problem(view, grant, role, now)
         else:
             reason = _creator_problem(view, grant, "admin", now)
         if reason:
-            found.append(Concern(grant, reason))
+            found.append(Concern(grant, reason, restart))
     return found
 
 
@@ -215,8 +221,6 @@ def _access_problem(view: View, row: Publisher, now: datetime) -> str | None:
 
 
 def _publisher_problem(view: View, row: Publisher, grant: Grant, now: datetime) -> str | None:
-    if problem := _access_problem(view, row, now):
-        return problem
     kind, _, name = grant.created_by.partition(":")
     owner = view.get(Owner, row.repository, row.package, name)
     is_owner = owner is not None and owner.level == "full"

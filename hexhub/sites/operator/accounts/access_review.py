@@ -50,8 +50,11 @@ async def packages_to_review(hub: Hub) -> object:
 
 
 @routes.get("/grants/review", allow=READ)
-@Spec(returns=[(GRANT, "{reason: str}")], paginated=True)
+@Spec(returns=[(GRANT, "{reason: str, restart_command: str|null}")], paginated=True)
 async def grants_to_review(hub: Hub) -> object:
     """List the keys and other grants that their creator is no longer permitted to create."""
     found = await table_scans.read_in_thread(hub.store, concerns, hub.now())
-    return [asdict(each.grant) | {"reason": each.reason} for each in found]
+    return [
+        asdict(each.grant) | {"reason": each.reason, "restart_command": each.restart_command}
+        for each in found
+    ]
