@@ -139,6 +139,7 @@ class LockCheck:
         in_scope: Callable[[str], bool],
         organization: str | None = None,
         project: str = "",
+        file: str = "",
     ) -> list[CheckedRelease]:
         """Return each release with its findings, applying the project's accepted advisories."""
         facts = await self.load(releases, in_scope)
@@ -160,7 +161,9 @@ class LockCheck:
                 now = self._rules.now()
                 accepted = accepted_advisories.in_effect(view, organization, project, now)
         checked = await time_slices.read(
-            self._store, releases, lambda view, each: self._check(view, each, facts[each], accepted)
+            self._store,
+            releases,
+            lambda view, each: self._check(view, each, facts[each], accepted, file),
         )
         fixable = [
             (index, each)
@@ -186,6 +189,7 @@ class LockCheck:
         locked: LockedRelease,
         facts: RegistryFacts,
         accepted: Mapping[str, AcceptedAdvisory],
+        file: str,
     ) -> CheckedRelease:
         not_checked = facts.not_checked
         if not_checked == OTHER_REPOSITORY:
@@ -207,7 +211,7 @@ class LockCheck:
         found += lock_findings.of_commit(locked)
         if facts.withheld:
             found.append(lock_findings.WITHHELD)
-        if (absent := self._absence(view, locked, facts)) is not None:
+        if (absent := self._absence(view, locked, facts, file)) is not None:
             found.append(absent)
         found.sort(key=lambda each: -lock_findings.rank(each.severity))
         pairs = [(each, lock_findings.acceptance_of(each, accepted)) for each in found]
@@ -233,7 +237,9 @@ class LockCheck:
             ),
         )
 
-    def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
+    def _absence(
+        self, view: View, locked: LockedRelease, facts: RegistryFacts, file: str
+    ) -> Finding | None:
         """The finding for a release that was removed or never existed."""
         if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
             return None
@@ -246,6 +252,8 @@ class LockCheck:
         if facts.release is not None or facts.not_checked or facts.withheld:
             return None
         text = "release not found" if facts.package else "package not found"
+        if file == "rebar.lock" and not facts.package:  # it may belong to any other repository
+            return Finding("unknown", "medium", "missing", text)
         # It may be malware that the upstream removed before this hub cached the package.
         return Finding("unknown", "high", "missing", text)
 

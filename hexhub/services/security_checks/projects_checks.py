@@ -72,6 +72,7 @@ class LockChecker(Protocol):
         may_see: Callable[[str], bool],
         organization: str,
         project: str,
+        file: str,
     ) -> list[CheckedRelease]:
         """Return each release with its findings, applying the project's accepted advisories."""
 
@@ -199,7 +200,9 @@ class ProjectChecks:
                 return
             releases = projects.releases(view, lock)
         seen = {PUBLIC, lock.organization, *lock.sees}
-        results = await check.check(releases, seen.__contains__, lock.organization, lock.project)
+        results = await check.check(
+            releases, seen.__contains__, lock.organization, lock.project, lock.file
+        )
         if lock.organization not in administrators and any(each.findings for each in results):
             members = await table_scans.collect_rows(self._store, Membership, lock.organization)
             administrators[lock.organization] = [

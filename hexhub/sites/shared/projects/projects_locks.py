@@ -122,7 +122,7 @@ async def check(
         names = dict.fromkeys((organization or PUBLIC, *viewers.repositories(view, call.viewer)))
     lock = await identify(call.hub, call.viewer, data, path, list(filter(in_scope, names)))
     checked = await visibility.lock_check(call).check(
-        lock.releases, in_scope, organization, project
+        lock.releases, in_scope, organization, project, lock.kind
     )
     checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
     return LockReport(lock.kind, checked, lock.external)
@@ -408,7 +408,11 @@ async def recheck(call: Call, lock: ProjectLock, *, is_cache_only: bool = False)
     else:
         loaded = await load(call.hub, lock)
     checked = await visibility.lock_check(call, is_cache_only=is_cache_only).check(
-        loaded.releases, repository_scope(call.hub, call.viewer), lock.organization, lock.project
+        loaded.releases,
+        repository_scope(call.hub, call.viewer),
+        lock.organization,
+        lock.project,
+        lock.file,
     )
     if unreadable := set(lock.unreadable):
         public_names = await _public_names(call.hub) if PUBLIC in unreadable else None

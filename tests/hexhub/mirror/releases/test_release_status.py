@@ -137,6 +137,19 @@ async def test_a_rebar_lock_without_a_key_is_no_access_while_offline(pair, query
         assert response.status == status, name
 
 
+async def test_a_rebar_lock_may_have_packages_from_other_repositories(pair):
+    await pair.publish("pine", "1.0.0")
+    for name, version, query, status in (
+        ("vendor", "1.0.0", "", 403),
+        ("vendor", "1.0.0", "&third_party=hexpm", 200),
+        ("pine", "2.0.0", "&third_party=hexpm", 422),
+    ):
+        lock = f'[{{<<"{name}">>,{{pkg,<<"{name}">>,<<"{version}">>}},0}}].'.encode()
+        response = await pair.hub.nobody.post(f"/api/check?fail=high{query}", data=lock)
+        assert response.status == status, (name, query)
+    assert (await gate(pair, "vendor", "1.0.0")).status == 422
+
+
 async def test_mcp_reports_a_removed_package(pair):
     await remove_checked_release(pair, None)
     assert (await gate(pair, "pine", "1.1.0")).status == 422
