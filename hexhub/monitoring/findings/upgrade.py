@@ -45,7 +45,8 @@ UNDETECTABLE = {
     "0.12.0": "since 0.12.0, `hexhub check` fails at high (--fail none only reports) and for unchecked "
     "releases (--third-party, --allow-incomplete), reading email addresses needs a key, a missing "
     "groups claim removes roles (HEXHUB_OIDC_MISSING_GROUPS=keep), overwriting a release needs "
-    "replace=true, `mirror evict` asks first in an outage (--yes), and new organizations have immutable "
+    "replace=true, `mirror evict` asks first in an outage (--yes), `org member remove` fails if access "
+    "may remain, `backup verify` fails for an incomplete archive, and new organizations have immutable "
     "releases (for the others, `org publishing ORG --immutable-releases`)",
 }
 """Changed defaults that affect clients or the provider, which no check can observe."""
