@@ -8,7 +8,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hexhub.domain.accounts import grants, stopped_publishers
+from hexhub.domain.accounts import grants, publisher_authority, stopped_publishers
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import change_notices, managed_items
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
@@ -31,6 +31,21 @@ def report_addition(tx: Transaction, row: Publisher) -> None:
         change_notices.add(tx, ChangeNotice(NoticeKind.LITERAL_CLAIM, text))
     # After the commit, because an apply removes the publisher that this one replaces.
     change_notices.add(tx, Lookup(NoticeKind.BROADER_PUBLISHER, partial(_find_broader, added=row)))
+
+
+def report_repetition(tx: Transaction, row: Publisher) -> None:
+    """Note that an addition changed nothing, because it does not reset the pinned IDs."""
+    text = f"This publisher already exists as {row.id}, and is unchanged."
+    step = "To accept a recreated source repository, remove it first." if row.pinned else ""
+    change_notices.add(tx, ChangeNotice(NoticeKind.EXISTING_PUBLISHER, text, step, level="note"))
+
+
+def report_remaining(
+    tx: Transaction, row: Publisher, now: datetime, fetched: str | None = None
+) -> None:
+    """Name the publishers that still admit the jobs of `row`, or let them fetch from `fetched`."""
+    find = partial(_find_remaining, ended=row, now=now, fetched=fetched)
+    change_notices.add(tx, Lookup(NoticeKind.REMAINING_PUBLISHER, find))
 
 
 def report_removal(tx: Transaction, row: Publisher) -> None:
@@ -71,6 +86,28 @@ def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
                 f"A broader publisher still matches jobs without the new restrictions: {grant.name}.",
                 f"To remove it, run: {grant.command}",
             )
+
+
+def _find_remaining(
+    view: View, ended: Publisher, now: datetime, fetched: str | None
+) -> Iterator[ChangeNotice]:
+    for row in publisher_authority.scan(view, ended.repository, ended.package):
+        if row.issuer != ended.issuer or not _covers(row, ended):
+            continue
+        if publisher_authority.owner_problem(view, row, now) or (
+            fetched and publisher_authority.fetch_problem(view, row, fetched, now)
+        ):
+            continue
+        grant = (
+            grants.from_fetch_access(row, fetched) if fetched else grants.from_publisher(view, row)
+        )
+        is_replacement = row.id > ended.id and row.created_by != ended.created_by
+        yield ChangeNotice(
+            NoticeKind.REMAINING_PUBLISHER,
+            f"The same jobs still have access through another publisher: {grant.name}.",
+            f"To end that access too, run: {grant.command}",
+            level="note" if is_replacement else "warning",
+        )
 
 
 def _covers(broad: Publisher, narrow: Publisher) -> bool:

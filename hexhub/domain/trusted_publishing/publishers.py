@@ -112,7 +112,10 @@ def add(
     *,
     owner: object = None,
 ) -> Publisher:
-    """Add a trusted publisher. Only the operator names `owner`. Raises Invalid, NotFound, Forbidden."""
+    """Add a trusted publisher, or return the identical one. Only the operator names `owner`.
+
+    Raises Invalid, NotFound, Forbidden.
+    """
     row = build(
         tx, origin, repository, package, issuer, claims, workflow, environment, fetches, now
     )
@@ -123,7 +126,16 @@ def add(
             )
         cluster_version.require_migrated(tx, "a named owner for a trusted publisher")
         row = with_named_owner(tx, row, owner, now)
-    insert(tx, origin, row)
+    # A duplicate would outlive the removal of the original, and bypass its pinned IDs.
+    for old in of_package(tx, repository, row.package):
+        if old == msgspec.structs.replace(
+            row, id=old.id, created_at=old.created_at, pinned=old.pinned
+        ):
+            row = old
+            publisher_notices.report_repetition(tx, row)
+            break
+    else:
+        insert(tx, origin, row)
     publisher_notices.report_problems(tx, row, now)
     return row
 
@@ -226,6 +238,7 @@ def remove(
     row = find(tx, repository, package, id)
     removed_publishers.record(tx, row, now)
     delete(tx, origin, row, now)
+    publisher_notices.report_remaining(tx, row, now)
 
 
 def delete(tx: Transaction, origin: Origin, row: Publisher, now: datetime) -> None:

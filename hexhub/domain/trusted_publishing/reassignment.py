@@ -93,6 +93,7 @@ def revoke_fetch(
         tx.mark_revocation()
         tx.put(row)
         publishers.audit_change(tx, origin, "publisher.revoke", row, now, organization=organization)
+    publisher_notices.report_remaining(tx, row, now, organization)
     return row
 
 

@@ -34,7 +34,7 @@ async def add(call: Call, repository: str, package: str) -> Publisher:
     def create(tx: Transaction) -> Publisher:
         row = publishers.add(tx, call.origin, repository, package, issuer, *terms, None, call.now)
         others = publishers.of_package(tx, repository, row.package)
-        if any(each.id != row.id and _TERMS(each) == _TERMS(row) for each in others):
+        if any(each.created_at != call.now and _TERMS(each) == _TERMS(row) for each in others):
             raise Invalid({"claims": "the package already has this trusted publisher"})
         return row
 

@@ -25,9 +25,10 @@ class Interfaces:
         self.browser = Browser(node.hub)
 
     def expand(self, text):
-        """Replace `{id}` with the ID of a publisher."""
+        """Replace `{id}` with the ID of the first publisher, and `{last}` with the last one's."""
         with self.hub.hub.store.view() as view:
-            return text.replace("{id}", next((row.id for row in view.scan(Publisher)), ""))
+            ids = [row.id for row in view.scan(Publisher)] or [""]
+        return text.replace("{id}", ids[0]).replace("{last}", ids[-1])
 
     async def socket(self, line):
         return _in_output(await self.node(*shlex.split(self.expand(line))))

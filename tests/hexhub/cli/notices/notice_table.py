@@ -194,6 +194,24 @@ ROWS = [
         Kind.ENDED_SESSIONS, "note: Your other browser sessions were revoked.", [enable_two_factor]
     ),
     Row(
+        Kind.EXISTING_PUBLISHER,
+        "note: This publisher already exists as {id}, and is unchanged.",
+        [run(ADD_PUBLISHER)],
+        given=[run(ADD_PUBLISHER)],
+    ),
+    Row(
+        Kind.REMAINING_PUBLISHER,
+        "warning: The same jobs still have access through another publisher: "
+        "acme/core for acme/core. To end that access too, run: hexhub publisher remove acme/core {id}",
+        [
+            *commands("publisher remove acme/core {last}"),
+            ("admin_api", "DELETE /publishers/acme/core/{last}"),
+            ("public_api", f"DELETE {CORE}/publishers/{{last}}"),
+            ("form", "/manage/acme/core/unpublisher", {"id": "{last}"}),
+        ],
+        given=[run(ADD_PUBLISHER), run(f"{ADD_PUBLISHER} --workflow publish.yml")],
+    ),
+    Row(
         Kind.LITERAL_CLAIM,
         "warning: A claim matches only its exact value: `*` is not a wildcard.",
         add_publisher("refs/heads/*"),

@@ -2,6 +2,7 @@
 
 import json
 import re
+from functools import partial
 
 import pytest
 import yaml
@@ -363,3 +364,29 @@ async def test_a_job_with_another_working_publisher_learns_why_one_is_stopped(sc
     assert "olaf" not in (await other.publish(package("side", "2.0.0"))).value["message"]
     await scene.run(command_in(refused.value["message"]))
     assert await scene.job() == WORKS
+
+
+@pytest.mark.parametrize("is_member", [False, True])
+async def test_a_repeated_addition_leaves_no_publisher_that_outlives_the_first(scene, is_member):
+    add = scene.add_as_olaf if is_member else partial(scene.run, ADD)
+    await add()
+    assert await scene.job() == WORKS
+    first = await scene.row()
+    scene.node.hub.clock.advance(1)
+    await add()
+    assert await scene.row() == first
+    assert not (await scene.run(f"publisher revoke side {first['id']} --fetch acme")).err
+    assert await scene.job() == CANNOT_FETCH
+    assert not (await scene.run(f"publisher remove side {first['id']}")).err
+    assert await scene.job() == "no publisher for olaf/side"
+
+
+async def test_a_revocation_names_another_users_publisher_for_the_same_jobs(scene):
+    await scene.add_as_olaf()
+    first = await scene.row()
+    await scene.run(ADD)
+    printed = (await scene.run(f"publisher revoke side {first['id']} --fetch acme")).err
+    assert printed.startswith("note: The same jobs still have access")
+    assert await scene.job() == WORKS
+    assert not (await scene.run(re.search(r"hexhub (publisher revoke .+)", printed)[1])).err
+    assert await scene.job() == CANNOT_FETCH
