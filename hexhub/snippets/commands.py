@@ -182,7 +182,7 @@ def lock_check(target: Target) -> str:
         upload, path = "-T mix.lock", f"orgs/{target.repository}/projects/my_app/lock?ref=main&"
     else:
         upload, path = "--data-binary @mix.lock", "check?"
-    url = f"{target.url}/api/{path}fail=critical&format=text"
+    url = f"{target.url}/api/{path}fail=high&format=text"
     return f'curl --fail-with-body {upload}{auth} "{url}"'
 
 

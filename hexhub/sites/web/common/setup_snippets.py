@@ -57,7 +57,7 @@ def gate(url: str, repository: str, *, closed: bool = False) -> Step:
         f"{Secret.LOCK}, and give it only to this step."
     )
     return Step(
-        "Fail the build on a critical advisory",
+        "Fail the build on a high or critical finding",
         snippets.render("lock-check", target),
         note if target.private else "",
     )

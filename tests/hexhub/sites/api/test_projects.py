@@ -49,6 +49,19 @@ async def test_the_links_of_a_ref_with_query_characters_work(hub: TestHub, mara:
     assert {(await browser.get(html.unescape(link))).status for link in links} == {200}
 
 
+@pytest.mark.parametrize("page", ["/projects", "/setup?repository=acme&tool=mix&place=ci"])
+async def test_a_pages_ci_command_fails_for_a_high_finding(
+    hub: TestHub, mara: Person, page: str
+) -> None:
+    await hub.user("olaf", password="a good password")
+    await mara.post("/api/orgs/acme/members", {"name": "olaf", "role": "write"})
+    browser = Browser(hub)
+    await browser.sign_in("olaf", "a good password")
+    text = html.unescape((await browser.get(page)).text)
+    (url,) = set(re.findall(r'/api/orgs/acme/projects/my_app/lock[^"]*', text))
+    assert (await mara.put(url, data=AFFECTED)).status == 422
+
+
 async def test_the_fail_parameter_returns_422_at_its_severity(hub: TestHub, mara: Person) -> None:
     refused = await mara.put(f"{LOCK}?fail=high", data=AFFECTED)
     assert refused.status == 422
