@@ -263,7 +263,8 @@ class NodeState:
         self.node.store.invalidate_all(self.node.store.applied)  # cached responses must stop too
         state, directory = self.current, self.node.settings.directory
         log = structlog.get_logger()
-        log.warning("node state changed", state=state.name, reason=state.reason)
+        report = log.info if self.join_target else log.warning
+        report("node state changed", state=state.name, reason=state.reason)
         try:
             if evidence is None:
                 markers.clear(directory, EVIDENCE)

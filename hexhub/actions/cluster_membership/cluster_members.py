@@ -176,7 +176,10 @@ async def _join(
         await cluster_join_audit.save(hub, origin)
     except OSError as error:  # the data is already copied, and the next start adopts it
         structlog.get_logger().error("cannot store the audit record", reason=str(error))
-    structlog.get_logger().warning("joined a cluster", target=str(peer), was_blank=is_blank)
+    log = structlog.get_logger()
+    (log.info if is_blank else log.warning)(
+        "joined a cluster", target=str(peer), was_blank=is_blank
+    )
     hub.reopen.set()
     return {"joined": str(peer)}
 

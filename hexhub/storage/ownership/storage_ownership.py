@@ -302,11 +302,17 @@ class Ownership:
                 "this node is no longer a cluster member: run the command on a member"
             )
 
+    def _is_blank(self) -> bool:
+        with self.rule.node.store.view() as view:
+            return empty_node.may_join_unconfirmed(view)
+
     def _update(self, status: Status) -> Status:
         if status.problem and status.problem != self.status.problem:
             log = structlog.get_logger()
             if status.problem.endswith(AWAITS_VOTERS):
                 log.info("storage is waiting for the other voters", reason=status.problem)
+            elif status.state == "foreign" and self._is_blank():
+                log.info("storage is waiting for this empty node to join", reason=status.problem)
             else:
                 log.warning("garbage collection is disabled", reason=status.problem)
                 if status.detached:

@@ -152,6 +152,17 @@ def wait_for_reason(node, reason):
     assert statuses(node) == [503] * 3
 
 
+def test_a_node_joins_a_hub_with_shared_storage_without_a_warning(site):
+    shared = {"STORAGE_PATH": str(site.folder / "objects"), "LOG_FORMAT": "json"}
+    first = site.first(**shared)
+    second = site.start("hub2", CLUSTER_JOIN=site.address("hub1"), **shared)
+    Members([first, second]).wait_until_healthy()
+    records = [json.loads(line) for line in second.log_text().splitlines() if line[:1] == "{"]
+    levels = {each["event"]: each["level"] for each in records}
+    assert {"joined a cluster", "storage is waiting for this empty node to join"} <= levels.keys()
+    assert set(levels.values()) == {"info"}, levels
+
+
 def test_empty_nodes_with_the_member_list_wait_until_one_is_initialized(site):
     listed = ",".join(map(site.address, NAMES))
     nodes = [site.start(name, CLUSTER_JOIN=listed) for name in NAMES]
