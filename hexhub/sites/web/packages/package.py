@@ -156,8 +156,11 @@ def _docs_link(
     key = release.repository, release.package
     if release.version in versions:
         return package_paths.docs_path(*key, release.version), release.version
-    other = packages.latest(each for each in found.listed.with_docs.all if each.version in versions)
-    return (package_paths.docs_path(*key), other.version) if other else (None, None)
+    # Without the upstream's API, only the cache knows which versions have documentation.
+    other = packages.latest(each for each in found.listed.all if each.version in versions)
+    if other is None:
+        return None, None
+    return package_paths.docs_path(*key, None if found.ours else other.version), other.version
 
 
 def _shared_context(

@@ -142,6 +142,16 @@ async def test_an_uncached_version_offers_the_cached_ones(node, upstream):
     assert await menu(node, "oak") == ["1.0.0"]
 
 
+async def test_an_offline_package_page_links_to_the_cached_docs_of_another_version(node):
+    """An air-gapped hub has the documentation of the locked version, and no API response."""
+    assert (await node.hub.nobody.get("/repo/packages/oak")).status == 200
+    assert (await node.hub.nobody.get("/repo/docs/oak-1.0.0.tar.gz")).status == 200
+    pause(node)
+    page = (await Browser(node.hub).get("/packages/oak")).text
+    assert "Documentation for 1.0.0" in page
+    assert 'href="/docs/oak/1.0.0/"' in page
+
+
 async def test_links_lead_to_the_hub_without_an_upstream_request(node, reader, upstream):
     assert ENUM not in await rewritten(node, reader)
     etag = (await reader.get(PAGE)).headers["ETag"]
