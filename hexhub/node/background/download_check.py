@@ -81,6 +81,8 @@ class DownloadCheck:
         except Exception as error:
             is_damage = isinstance(error, NotFound | Damaged | Archived) and not self._is_detached()
             self._failures.append(checksum if is_damage else object())
+            if isinstance(error, NotFound):  # its text is that of a 404 page
+                return "a tarball is missing"
             return "the read timed out" if isinstance(error, TimeoutError) else describe(error)
         return None
 

@@ -154,7 +154,7 @@ def site(hub):
     async def answers(steps=10):
         return [(await answer_after(1, hub, task)).can_download for _ in range(steps)]
 
-    return SimpleNamespace(answers=answers, folder=backend_of(hub.hub.storage).folder)
+    return SimpleNamespace(task=task, answers=answers, folder=backend_of(hub.hub.storage).folder)
 
 
 async def test_a_hub_without_a_tarball_can_download(site, monkeypatch):
@@ -199,6 +199,8 @@ async def test_a_readable_mirror_hides_no_lost_releases_and_one_read_ends_the_al
     for body in bodies:
         path_of(site.folder, body).unlink()
     assert await site.answers(5) == [True, True, False, False, False]
+    with pytest.raises(Unavailable, match="storage cannot be read: a tarball is missing"):
+        await site.task.step()
     for body in bodies:
         path_of(site.folder, body).write_bytes(body)
     assert await site.answers(1) == [True]
