@@ -212,6 +212,7 @@ async def test_a_check_sends_two_requests_to_the_bucket(cluster, s3_server):
         name = (await buckets.make_bucket(s3_server)).name
         (voter,) = await cluster.form(settings(address, name, "hybrid"))
         checksum = hashlib.sha256(await cluster.publish(voter)).hexdigest()
+        await cluster.established(voter)  # which samples the first object once
         faults.seen.clear()
         await run_task(voter.client, "download_check")
         assert [method for method, path in faults.seen if checksum in path] == ["HEAD", "GET"]
