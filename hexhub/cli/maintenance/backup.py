@@ -363,7 +363,7 @@ def verify(
 
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
-    10: objects are missing from the backup in a directory or bucket.
+    10: objects are missing from the backup.
     """
     selection = Selection(file, at, include_incomplete)
 
@@ -428,8 +428,7 @@ def restore(
     local storage can be restored to S3.
     The restored hub neither deletes from the original's storage nor writes to its backup
     destination until you run `hexhub takeover`.
-    Exit code 10: the hub was restored without the listed objects, from a directory, a bucket, or a
-    file with a corrupt object.
+    Exit code 10: the hub was restored without the listed objects.
     """
     inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
     job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)
