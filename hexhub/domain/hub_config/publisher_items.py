@@ -153,9 +153,7 @@ def put(
     is_stopped = any(publisher_authority.find_problems(tx, row, now))
     if row != default and (is_named or is_stopped):  # an older member would derive the default
         cluster_version.require_migrated(tx, "the owner and the grantors of a trusted publisher")
-    # Without the pinned IDs, whoever registers the repository's name next could publish.
-    pins = [each.pinned for each in _same_source(tx, name, value) if each.pinned]
-    publishers.insert(tx, origin, replace(row, pinned=pins[-1]) if pins else row)
+    publishers.insert(tx, origin, row)
 
 
 def _with_named_authority(view: View, row: Publisher, value: Any, now: datetime) -> Publisher:

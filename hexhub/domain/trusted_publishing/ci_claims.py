@@ -149,7 +149,11 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
         )
     for name, value in (expected.pinned or {}).items():
         if claim_text(claims, name) != value:
-            return f"{name} has changed since the first publish: the repository name was reassigned"
+            return (
+                f"{name} has changed since the first publish: the repository name was reassigned. "
+                "To accept it, an owner removes all of the package's publishers for this "
+                "repository, and then adds them again"
+            )
     return None
 
 
@@ -186,6 +190,27 @@ def covers(kind: str, broad: ExpectedClaims, narrow: ExpectedClaims) -> bool:
         )
         and (
             not broad.environment or _same_environment(kind, narrow.environment, broad.environment)
+        )
+    )
+
+
+def overlaps(kind: str, one: ExpectedClaims, other: ExpectedClaims) -> bool:
+    """Whether a job may match both, because none of their requirements conflict."""
+
+    def allows(a: ExpectedClaims, b: ExpectedClaims, name: str) -> bool:
+        return _claim_matches(kind, name, b.claims[name], a.claims[name])
+
+    shared = one.claims.keys() & other.claims.keys()
+    return (
+        all(allows(one, other, name) or allows(other, one, name) for name in shared)
+        and (
+            not (one.workflow and other.workflow)
+            or _is_file(one.workflow, other.workflow)
+            or _is_file(other.workflow, one.workflow)
+        )
+        and (
+            not (one.environment and other.environment)
+            or _same_environment(kind, one.environment, other.environment)
         )
     )
 

@@ -91,23 +91,38 @@ def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
 def _find_remaining(
     view: View, ended: Publisher, now: datetime, fetched: str | None
 ) -> Iterator[ChangeNotice]:
-    for row in publisher_authority.scan(view, ended.repository, ended.package):
-        if row.issuer != ended.issuer or not _covers(row, ended):
+    # A job's key combines the permissions of all matching publishers, also those of other packages.
+    for stored in view.find(Publisher, "job", ended.issuer, ended.about):
+        row = publisher_authority.load(view, stored)
+        if not ci_claims.overlaps(row.kind, _expected(row), _expected(ended)):
             continue
-        if publisher_authority.owner_problem(view, row, now) or (
-            fetched and publisher_authority.fetch_problem(view, row, fetched, now)
-        ):
+        if publisher_authority.owner_problem(view, row, now):
             continue
-        grant = (
-            grants.from_fetch_access(row, fetched) if fetched else grants.from_publisher(view, row)
+        is_same_package = (row.repository, row.package) == (ended.repository, ended.package)
+        is_covered = _covers(row, ended)
+        is_replacement = (
+            is_same_package and row.id > ended.id and row.created_by != ended.created_by
         )
-        is_replacement = row.id > ended.id and row.created_by != ended.created_by
-        yield ChangeNotice(
-            NoticeKind.REMAINING_PUBLISHER,
-            f"The same jobs still have access through another publisher: {grant.name}.",
-            f"To end that access too, run: {grant.command}",
-            level="note" if is_replacement else "warning",
-        )
+        # A removal is expected to leave a stricter publisher, and those of other packages.
+        is_expected = is_replacement or not (fetched or (is_same_package and is_covered))
+        if is_same_package and not fetched:
+            remaining = [grants.from_publisher(view, row)]
+        else:
+            remaining = [
+                grants.from_fetch_access(row, name)
+                for name in ([fetched] if fetched else ended.fetches)
+                if not publisher_authority.fetch_problem(view, row, name, now)
+            ]
+        for grant in remaining:
+            jobs = "The same jobs" if is_covered else "Some of the same jobs"
+            access = "have access" if is_same_package else f"fetch from {grant.organization}"
+            yield ChangeNotice(
+                NoticeKind.REMAINING_PUBLISHER,
+                f"{jobs} still {access} through another publisher: {grant.name}.",
+                f"To end that access too, run: {grant.command}",
+                level="note" if is_expected else "warning",
+                administrators_of=None if is_same_package else grant.organization,
+            )
 
 
 def _covers(broad: Publisher, narrow: Publisher) -> bool:

@@ -126,7 +126,7 @@ def add(
             )
         cluster_version.require_migrated(tx, "a named owner for a trusted publisher")
         row = with_named_owner(tx, row, owner, now)
-    # A duplicate would outlive the removal of the original, and bypass its pinned IDs.
+    # A duplicate would outlive the removal of the original.
     for old in of_package(tx, repository, row.package):
         if old == msgspec.structs.replace(
             row, id=old.id, created_at=old.created_at, pinned=old.pinned
@@ -135,7 +135,7 @@ def add(
             publisher_notices.report_repetition(tx, row)
             break
     else:
-        insert(tx, origin, row)
+        row = insert(tx, origin, row)
     publisher_notices.report_problems(tx, row, now)
     return row
 
@@ -197,12 +197,17 @@ def build(
     return publisher_authority.with_default_owner(view, row, now)
 
 
-def insert(tx: Transaction, origin: Origin, row: Publisher) -> None:
-    """Store and audit a publisher that `build` validated."""
+def insert(tx: Transaction, origin: Origin, row: Publisher) -> Publisher:
+    """Store and audit a publisher that `build` validated, with the IDs pinned for its source."""
+    # Without the pinned IDs, whoever registers the repository's name next could publish.
+    for old in of_package(tx, row.repository, row.package):
+        if old.pinned and (old.issuer, old.about) == (row.issuer, row.about):
+            row = msgspec.structs.replace(row, pinned=old.pinned)
     tx.put(row)
     removed_publishers.forget(tx, row)
     audit_change(tx, origin, "publisher.add", row, row.created_at)
     publisher_notices.report_addition(tx, row)
+    return row
 
 
 def parse_owner(view: View, repository: str, given: object) -> str:

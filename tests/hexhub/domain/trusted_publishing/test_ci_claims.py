@@ -140,3 +140,19 @@ def test_workflow_run_needs_an_explicit_claim():
         ci_claims.mismatch_reason("github", ExpectedClaims({"event_name": "workflow_run"}), claims)
         is None
     )
+
+
+@pytest.mark.parametrize(
+    ("other", "is_overlapping"),
+    [
+        (ExpectedClaims({"repository": "Acme/Core", "ref": "refs/heads/main"}), True),
+        (ExpectedClaims({"repository": "acme/core"}, ".github/workflows/a.yml", "Release"), True),
+        (ExpectedClaims({"repository": "acme/core"}, "b.yml"), False),
+        (ExpectedClaims({"repository": "acme/core"}, environment="staging"), False),
+        (ExpectedClaims({"repository": "acme/web"}), False),
+    ],
+)
+def test_publishers_overlap_unless_a_requirement_conflicts(other, is_overlapping):
+    one = ExpectedClaims({"repository": "acme/core"}, "a.yml", "release")
+    assert ci_claims.overlaps("github", one, other) is is_overlapping
+    assert ci_claims.overlaps("github", other, one) is is_overlapping

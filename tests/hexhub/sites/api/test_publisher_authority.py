@@ -390,3 +390,41 @@ async def test_a_revocation_names_another_users_publisher_for_the_same_jobs(scen
     assert await scene.job() == WORKS
     assert not (await scene.run(re.search(r"hexhub (publisher revoke .+)", printed)[1])).err
     assert await scene.job() == CANNOT_FETCH
+
+
+@pytest.mark.parametrize("more", ["", "--environment release"])
+async def test_another_publisher_for_a_source_inherits_its_pinned_ids(scene, more):
+    await scene.add_as_olaf()
+    assert await scene.job() == WORKS
+    await scene.run(f"{ADD} {more}")
+    recreated = partial(scene.ci.exchange, repository="olaf/side", repository_id="75")
+    assert "removes all of the package's publishers" in (await recreated()).value["message"]
+    for row in json.loads((await scene.run("publisher list side --json")).out):
+        await scene.run(f"publisher remove side {row['id']}")
+    await scene.run(ADD)
+    assert (await recreated()).status == 200
+
+
+@pytest.mark.parametrize(
+    "other", [f"{ADD} --environment release", ADD.replace("add side", "add acme/core")]
+)
+async def test_a_revocation_names_a_stricter_publisher_and_that_of_another_package(scene, other):
+    await scene.run(f"{ADD} --claim ref=refs/tags/v1.0.0")
+    first = await scene.row()
+    await scene.run(other)
+    await scene.run(f"{ADD} --claim ref=refs/heads/main")
+    printed = (await scene.run(f"publisher revoke side {first['id']} --fetch acme")).err
+    (command,) = re.findall(r"^warning: .* hexhub (publisher revoke .+)", printed, re.MULTILINE)
+    assert await scene.job() == WORKS
+    await scene.run(command)
+    assert await scene.job() == CANNOT_FETCH
+
+
+async def test_only_administrators_learn_of_another_packages_publisher(scene):
+    await scene.run(ADD.replace("add side", "add acme/core"))
+    await scene.add_as_olaf()
+    removed = await scene.olaf.delete(f"/api/packages/side/publishers/{(await scene.row())['id']}")
+    assert (removed.status, removed.headers.get("x-hex-message")) == (204, None)
+    await scene.run(ADD)
+    printed = (await scene.run(f"publisher remove side {(await scene.row())['id']}")).err
+    assert printed.startswith("note: The same jobs still fetch from acme through another publisher")
