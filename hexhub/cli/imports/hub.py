@@ -25,7 +25,6 @@ HIDDEN = (
     "it there, and run this again"
 )
 BLOCKED = "blocked releases"
-API_ADVICE = "check --api, use a key with api:read, and run this again"
 DOCS_NOT_SERVED = "the source's API lists them, but their archive is not found: check the key"
 
 
@@ -155,7 +154,8 @@ class HubSource:
         except (Unverifiable, SourceUnavailable) as error:
             self._report.tolerate(
                 BLOCKED,
-                f"{error}, so a release that its registry omits would not be noticed",
+                f"{error}, so a release that its registry omits would not be noticed: "
+                "check --api, and use a key with api:read",
             )
             return {}
         hidden: dict[str, str] = {}
@@ -173,13 +173,12 @@ class HubSource:
     async def report_unseen(self, target: str, *, is_renamed: bool) -> None:
         """Report a run that cannot have read the private packages that it was meant to copy."""
         client, report = self._client, self._report
-        is_public = client.place.organization is None and client.repository in (None, PUBLIC)
-        if client.place.organization:
-            # Its signed list is complete, except for packages whose releases are all blocked.
-            needs_api = self._scope.owners or not self._names
-            if needs_api and BLOCKED in report.warnings and await client.is_hexhub():
-                report.unverified[BLOCKED] = f"{report.warnings.pop(BLOCKED)}: {API_ADVICE}"
-        elif not self._names:
+        is_public = client.repository in (None, PUBLIC)
+        if BLOCKED in report.warnings and await client.is_hexhub():
+            report.unverified[BLOCKED] = report.warnings.pop(BLOCKED)
+        if client.place.organization:  # its signed list proves that an empty one is empty
+            return
+        if not self._names:
             text = f"no packages were found: check the URL; {ORGANIZATION_ADVICE}"
             if await client.is_hexhub():
                 report.unverified["source"] = text

@@ -130,6 +130,18 @@ async def test_an_empty_organization_succeeds_only_if_it_is_known_to_be_empty(mi
     assert (code, "hidden 1.0.0" in json.dumps(report)) == (10, True)
 
 
+async def test_an_import_that_cannot_detect_blocked_releases_is_unverified(migration):
+    key = await migration.source.key("acme", "repository:acme", organization=True)
+    (migration.folder / "old.key").write_text(key.authorization)
+    options = "--public-key old.pem --key-file old.key --repository acme --user mara --no-owners"
+    for source in (
+        "https://old.example.com --organization acme",
+        "https://old.example.com/repos/acme",
+    ):
+        done = await migration.run(f"hexhub import hub {source} {options} --json")
+        assert (done.code, list(json.loads(done.out)["unverified"])) == (10, ["blocked releases"])
+
+
 async def test_another_server_keeps_its_exit_codes(migration):
     registry = Registry("hexpm")
     with registry.serve() as url:
