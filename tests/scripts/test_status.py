@@ -64,7 +64,7 @@ def test_status_reports_missing_peers_and_rejected_connections(
     seen: dict[str, Any], capsys: pytest.CaptureFixture[str]
 ) -> None:
     seen["members"] = [_member("a", reachable=True)]
-    seen["waits_for"] = "2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
+    seen["waiting_for"] = "2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
     seen["refused"] = {"10.0.0.2:5000": "the other end holds another secret"}
     assert nodes.status(as_json=False) == 0
     assert [line.strip() for line in capsys.readouterr().out.splitlines()[1:]] == [
