@@ -7,7 +7,7 @@ whose publishers match the job, and fetches from the repositories that those pub
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -300,16 +300,17 @@ def exchange(
         raise AlreadyUsed("this token was already used: request a new one for each exchange")
     # A refusal repeats the requested name, because an upstream's organization is confidential.
     requested, only = only, job_scopes.resolve(tx, only) if only else None
+    candidates = _candidate_publishers(tx, issuer, claims)
     named = (
         row
-        for row in _candidate_publishers(tx, issuer, claims)
+        for row in candidates
         if repository in (None, row.repository)
         and (only is None or job_scopes.is_named_by(row, only))
     )
     event = ci_claims.restricted_event(issuer.kind, claims)
     matches: list[Publisher] = []
     problems: list[str] = []
-    for stored in sorted(named, key=lambda row: row.created_at):
+    for stored in named:
         row = publisher_authority.load(tx, stored)
         expected = ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
         why = ci_claims.mismatch_reason(issuer.kind, expected, claims)
@@ -325,11 +326,17 @@ def exchange(
     if not matches:
         return NotGranted("; ".join(problems) or _no_match_message(issuer, claims, requested))
     tx.put(token)
+    pins = ci_claims.pins(issuer.kind, claims)
     by_owner: dict[str, list[Publisher]] = {}
     for row in matches[:MATCHES_MAX]:
         if row.acts_for in by_owner or len(by_owner) < OWNERS_MAX:
             by_owner.setdefault(row.acts_for, []).append(row)
-            _pin(tx, row, ci_claims.pins(issuer.kind, claims))
+            _pin(tx, row, pins)
+    # The package's unused publishers need the IDs too, because they may outlive the used ones.
+    used = {(row.repository, row.package) for rows in by_owner.values() for row in rows}
+    siblings = [row for row in candidates if pins and (row.repository, row.package) in used]
+    for row in siblings[:MATCHES_MAX]:
+        _pin(tx, publisher_authority.load(tx, row), pins)
     issued = [
         _key(tx, rows, issuer, claims, secret_hash, position, now, only)
         for position, rows in enumerate(by_owner.values())
@@ -444,14 +451,23 @@ def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:
     return msgspec.structs.replace(job, issuer=issuer.url, issuer_kind=issuer.kind)
 
 
-def _candidate_publishers(
-    view: View, issuer: Issuer, claims: Mapping[str, Any]
-) -> Iterator[Publisher]:
-    """Yield the publishers for the job's source repository, or all of a generic issuer."""
+def _candidate_publishers(view: View, issuer: Issuer, claims: Mapping[str, Any]) -> list[Publisher]:
+    """Return the publishers for the job's source, or all of a generic issuer, oldest first.
+
+    One without pinned IDs receives those of its package's other publishers.
+    """
     about = ci_claims.identity(issuer.kind, claims)
     if about is None and issuer.kind != ci_claims.GENERIC:
-        return
-    yield from list(view.find(Publisher, "job", issuer.name, about or ""))
+        return []
+    found = view.find(Publisher, "job", issuer.name, about or "")
+    rows = sorted(found, key=lambda row: row.created_at)
+    pins = {(row.repository, row.package): row.pinned for row in rows if row.pinned}
+    return [
+        msgspec.structs.replace(
+            row, pinned=row.pinned or pins.get((row.repository, row.package), {})
+        )
+        for row in rows
+    ]
 
 
 def _no_match_message(issuer: Issuer, claims: Mapping[str, Any], only: Permission | None) -> str:

@@ -4,12 +4,14 @@ import json
 import re
 from functools import partial
 
+import msgspec
 import pytest
 import yaml
 
 from hexhub.domain.core import cluster_version
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.errors import MemberTooOld
+from hexhub.schema import Publisher
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.ci_jobs import Job, operate
@@ -403,6 +405,26 @@ async def test_another_publisher_for_a_source_inherits_its_pinned_ids(scene, mor
         await scene.run(f"publisher remove side {row['id']}")
     await scene.run(ADD)
     assert (await recreated()).status == 200
+
+
+@pytest.mark.parametrize("state", ["used one removed", "stored without IDs"])
+async def test_an_unused_publisher_shares_the_ids_that_another_one_pinned(scene, state):
+    await scene.run(ADD)
+    used = await scene.row()
+    await scene.run(f"{ADD} --environment staging")
+    assert await scene.job() == WORKS
+
+    def unpin(tx, _origin, _now):  # as 0.11.0 stores it
+        _, unused = tx.scan(Publisher, "hexpm", "side")
+        tx.put(msgspec.structs.replace(unused, pinned={}))
+
+    if state == "used one removed":
+        await scene.run(f"publisher remove side {used['id']}")
+    else:
+        await operate(scene.node.hub, unpin)
+    staging = partial(scene.ci.exchange, repository="olaf/side", environment="staging")
+    assert (await staging(repository_id="75")).status == 403
+    assert (await staging()).status == 200
 
 
 @pytest.mark.parametrize(
