@@ -332,10 +332,8 @@ def exchange(
         if row.acts_for in by_owner or len(by_owner) < OWNERS_MAX:
             by_owner.setdefault(row.acts_for, []).append(row)
             _pin(tx, row, pins)
-    # The package's unused publishers need the IDs too, because they may outlive the used ones.
-    used = {(row.repository, row.package) for rows in by_owner.values() for row in rows}
-    siblings = [row for row in candidates if pins and (row.repository, row.package) in used]
-    for row in siblings[:MATCHES_MAX]:
+    # Unused publishers, also those of other packages, would admit the name's next owner.
+    for row in candidates[:MATCHES_MAX] if pins else ():
         _pin(tx, publisher_authority.load(tx, row), pins)
     issued = [
         _key(tx, rows, issuer, claims, secret_hash, position, now, only)

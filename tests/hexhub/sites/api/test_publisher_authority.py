@@ -427,6 +427,15 @@ async def test_an_unused_publisher_shares_the_ids_that_another_one_pinned(scene,
     assert (await staging()).status == 200
 
 
+async def test_a_job_pins_the_unused_publisher_of_another_package(scene):
+    await scene.run(ADD)
+    await scene.run(f"{ADD.replace('add side', 'add acme/core')} --environment staging")
+    assert await scene.job() == WORKS
+    staging = partial(scene.ci.exchange, repository="olaf/side", environment="staging")
+    assert (await staging(repository_id="75")).status == 403
+    assert (await staging()).status == 200
+
+
 @pytest.mark.parametrize(
     "other", [f"{ADD} --environment release", ADD.replace("add side", "add acme/core")]
 )
