@@ -8,6 +8,7 @@ import json
 import re
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.parse import parse_qs, urlencode, urlsplit
@@ -206,7 +207,8 @@ def test_sign_in_requires_the_password_and_a_two_factor_code(
     page.fill("main input[name=username]", "mara")
     page.fill("main input[name=password]", PASSWORD)
     page.click("main form button")
-    page.fill("input[name=code]", pyotp.TOTP(secrets["mara"]).now())
+    # The enrollment may have consumed the current code.
+    page.fill("input[name=code]", pyotp.TOTP(secrets["mara"]).at(time.time(), counter_offset=1))
     page.click("main form button")
     page.wait_for_url("**/dashboard/keys")
 
