@@ -81,11 +81,11 @@ def test_the_stages_together_collect_every_test_that_is_not_long():
 
 @pytest.mark.release
 def test_a_routine_run_has_the_previous_and_the_oldest_release_unless_a_test_is_named():
-    file = "tests/upgrade/test_mixed_voters.py"
+    file = "tests/upgrade/test_encoded_names.py"
     routine, complete = collect(file), collect("-m", tiers.COMPLETE, file)
-    assert [test.partition("[")[2] for test in routine] == ["previous]", "0.3.0]"]
+    assert [test.partition("[")[2] for test in routine] == ["previous]", "0.5.0]"]
     assert set(routine) < set(complete)
-    assert collect(file, "-k", "0.5.0") == [each for each in complete if "0.5.0" in each]
+    assert collect(file, "-k", "0.7.0") == [each for each in complete if "0.7.0" in each]
     assert collect(complete[-1]) == complete[-1:]
 
 

@@ -82,6 +82,7 @@ def test_a_package_is_published_to_the_image(
         assert engine.do("buildah", *inside, "id", "-u") == "10001"
         hexhub = ("buildah", *inside, "hexhub")
         engine.do(*hexhub, "user", "create", "mara", "--email=mara@example.org", "--admin")
+        engine.do(*hexhub, "package", "public", "allow")
         options = ("--user=mara", "--permission=api:write", "--json")
         key = json.loads(engine.do(*hexhub, "key", "create", "ci", *options))["secret"]
         files = packages.mix_project("oak", "1.0.0")

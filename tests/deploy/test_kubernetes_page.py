@@ -91,6 +91,7 @@ class Operator:
         return "hexhub backup restore" in status
 
     def publish(self):
+        self.shell("kubectl exec hexhub-0 -- hexhub package public allow")
         create = "hexhub key create ci --user mara --permission api:write --json"
         key = json.loads(self.shell(f"kubectl exec hexhub-0 -- {create}"))["secret"]
         headers = {"content-type": "application/octet-stream"}

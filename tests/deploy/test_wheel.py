@@ -52,6 +52,7 @@ def test_a_node_publishes_serves_and_restarts(python, tmp_path, monkeypatch):
     node = RunningNode(tmp_path, {"WORKERS": "2"}, root=tmp_path)
     try:
         node.create_user("mara")
+        node.operator("PUT", "/public-packages", allowed=True)
         key = node.create_key("mara", "api")
         node.must_publish(tarball, key)
         uploaded = node.request(

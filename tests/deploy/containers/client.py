@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from tests.support import packages
 from tests.support.polling import until
 
+ALLOW_PUBLIC = "hexhub package public allow || true"  # 0.11.0 needs no such step
 CREATE_KEY = "hexhub key create ci --user mara --permission api:write --json"
 
 

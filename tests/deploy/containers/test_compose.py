@@ -11,7 +11,7 @@ import yaml
 from hexhub import __version__
 from tests.deploy import manual
 from tests.deploy.containers import machine
-from tests.deploy.containers.client import CREATE_KEY, Client
+from tests.deploy.containers.client import ALLOW_PUBLIC, CREATE_KEY, Client
 from tests.support.node import ROOT
 from tests.upgrade.releases import PREVIOUS_VERSION
 
@@ -57,6 +57,7 @@ def shell(socket, tmp_path):
 def connect(shell, service):
     shell.until(f"docker compose exec {service} hexhub health ready")
     shell(f"docker compose exec {service} hexhub user create mara --email mara@example.org --admin")
+    shell(f"docker compose exec {service} {ALLOW_PUBLIC}")
     return Client("127.0.0.1", 4000, shell(f"docker compose exec {service} {CREATE_KEY}"))
 
 

@@ -12,7 +12,7 @@ from hexhub import __version__
 from tests.deploy import manual
 from tests.deploy.backup_values import BACKUPS
 from tests.deploy.containers import machine
-from tests.deploy.containers.client import CREATE_KEY, Client
+from tests.deploy.containers.client import ALLOW_PUBLIC, CREATE_KEY, Client
 from tests.support.node import ROOT
 from tests.support.polling import until
 from tests.upgrade.releases import PREVIOUS_VERSION
@@ -82,6 +82,7 @@ def connect(shell):
     wait_until_ready(shell)
     shell(section("Install with Helm")[1])
     address = shell("kubectl get service hexhub -o jsonpath={.spec.clusterIP}")
+    shell(f"kubectl exec hexhub-0 -- {ALLOW_PUBLIC}")
     return Client(address, 80, shell(f"kubectl exec hexhub-0 -- {CREATE_KEY}"))
 
 
