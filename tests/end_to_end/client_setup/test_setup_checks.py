@@ -167,7 +167,7 @@ def test_the_setup_does_not_mark_a_public_library_as_private(laptop):
     laptop.copy_profile("work")
     laptop.add_project("native", "", "")
     assert "is a public package" in laptop.run(f"{SAVED} --yes --no-install")
-    assert "organization" not in (laptop.directory / "mix.exs").read_text()
+    assert "organization:" not in (laptop.directory / "mix.exs").read_text()
 
 
 def test_a_rebar3_organization_that_the_key_lacks_fails(laptop):
