@@ -43,8 +43,11 @@ pytestmark = pytest.mark.subject("setup")
 
 LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
-TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate|mix, CI, .*with an API key"
-"""By test_plain_setup.py, test_developer_guide.py and test_onboarding.py, or only for the public repository."""
+TESTED_ELSEWHERE = (
+    "One private repository|Transparent mirror|Renovate|mix, CI, .*with an API key"
+    "|mix, CI, Application documentation"
+)
+"""By test_plain_setup.py, test_developer_guide.py, test_onboarding.py and the journeys, or only for the public repository."""
 
 
 def library(name, **requirements):
