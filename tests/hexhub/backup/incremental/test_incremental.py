@@ -461,14 +461,14 @@ async def test_the_commands_accept_a_directory(tmp_path):
         assert (await node("backup", "claim")).code == 0
 
 
-async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releases(tmp_path):
+async def test_an_incomplete_archive_is_restored_only_on_request_and_exits_with_10(tmp_path):
     folder, secret = tmp_path / "backups", {"SECRET_KEY_BASE": "s" * 64}
     async with operated(tmp_path, hexhub_backup_dir=str(folder), **secret) as node:
         path_of(tmp_path / "data/storage", await publish(node.hub, "acorn")).unlink()
         assert (await node("backup", "run")).code == 10
     (file,) = folder.glob("hexhub-*")
-    for code, *words in ((0, file), (3, folder), (10, folder, "--include-incomplete")):
-        environ = secret | {"DATA_DIR": str(tmp_path / str(code))}
+    for code, *words in ((10, file), (3, folder), (10, folder, "--include-incomplete")):
+        environ = secret | {"DATA_DIR": str(tmp_path / f"{code}-{len(words)}")}
         done = await asyncio.to_thread(run, "backup", "restore", *map(str, words), environ=environ)
         assert (done.code, "1 object is missing" in done.err) == (code, code != 3)
 
