@@ -114,7 +114,8 @@ async def test_a_tables_only_restore_names_a_release_that_the_upstream_removed(
     create = ("backup", "create", "--tables-only", "--without-secrets", str(archive))
     assert (await site.node(*create)).code == 0
     output = await site.offline("restore", location=archive)
-    assert (output.code, "mirror tarballs/" in output.out + output.err) == (0, is_removed)
+    # The new storage also lacks the published release.
+    assert (output.code, "mirror tarballs/" in output.out + output.err) == (10, is_removed)
 
 
 async def test_a_replacement_moves_no_file_of_the_backups(site):
