@@ -36,7 +36,8 @@ def report_addition(tx: Transaction, row: Publisher) -> None:
 def report_repetition(tx: Transaction, row: Publisher) -> None:
     """Note that an addition changed nothing, because it does not reset the pinned IDs."""
     text = f"This publisher already exists as {row.id}, and is unchanged."
-    step = "To accept a recreated source repository, remove it first." if row.pinned else ""
+    advice = "To accept a recreated repository, first remove the package's publishers for it."
+    step = advice if row.pinned else ""
     change_notices.add(tx, ChangeNotice(NoticeKind.EXISTING_PUBLISHER, text, step, level="note"))
 
 
