@@ -56,8 +56,9 @@ async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_
 
 
 async def test_a_release_that_the_hub_does_not_know_fails_by_default(node, tmp_path):
-    output = await check(node, tmp_path, mix_lock({"acorn": "1.1.0"}))
-    assert (output.code, "high: acorn 1.1.0" in output.out) == (REFUSED, True), output
+    output = await check(node, tmp_path, mix_lock({"acorn": "9.0.0"}))  # no advisory affects it
+    assert (output.code, "high: acorn 9.0.0" in output.out) == (REFUSED, True), output
+    assert "release not found" in output.out
 
 
 async def test_an_invalid_lock_file_or_unreachable_hub_is_an_error(
