@@ -22,6 +22,7 @@ async def change_organizations(site: Site) -> None:
     await site.operator("PUT", "/public-packages", {"allowed": False})
     await site.form("/admin/repositories/public-packages", {"choice": "allow"})
     await site.operator("PUT", f"/quotas/{LARGE_ORG}", {"bytes": 10**12, "packages": 10**4})
+    await site.operator("DELETE", f"/quotas/{LARGE_ORG}")
     await site.form("/admin/repositories/quota", {"repository": LARGE_ORG, "packages": "20000"})
     await site.operator("DELETE", f"/quotas/{LARGE_ORG}")
 
@@ -154,6 +155,16 @@ async def change_publishers(site: Site) -> None:
     assert not any([await site.can_fetch(key) for key in keys])
 
 
+async def change_publisher_grants(site: Site) -> None:
+    name = aged.service(0)
+    key = await run_ci_job(site, name, 8)
+    path = f"/publishers/{LARGE_ORG}/{name}/{site.rows(s.Publisher, LARGE_ORG, name)[0].id}"
+    await site.operator("DELETE", f"{path}/grants/{LARGE_ORG}")
+    assert not await site.can_fetch(key)
+    await site.operator("POST", f"{path}/reassign", {"repositories": [LARGE_ORG]})
+    assert await site.can_fetch(await run_ci_job(site, name, 9))
+
+
 async def remove_issuer(site: Site) -> None:
     key = await run_ci_job(site, aged.service(0), 10)
     removed = await site.operator("DELETE", f"/issuers/{CI_ISSUER}")
@@ -171,5 +182,6 @@ STEPS = (
     change_projects,
     accept_advisories,
     change_publishers,
+    change_publisher_grants,
     remove_issuer,
 )

@@ -25,6 +25,7 @@ async def publish(site: Site) -> None:
     await site.api("POST", f"{PACKAGE}/releases/2.0.1/docs", aged.docs_archive("2.0.1"))
     await site.api("DELETE", f"{PACKAGE}/releases/{aged.version(1)}/docs")
     await site.api("DELETE", f"{PACKAGE}/releases/2.0.1")
+    await site.api("PATCH", f"{ORG}/publishing", {"immutable_releases": False})
     await site.api("DELETE", f"{REPOSITORY}/packages/{POPULAR_PACKAGE}/releases/{aged.version(1)}")
 
 

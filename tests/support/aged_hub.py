@@ -21,7 +21,7 @@ from hexhub import schema as s
 from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.accounts import organizations, sessions, two_factor, users
 from hexhub.domain.auth import keys, oauth_clients, tokens
-from hexhub.domain.catalog import advisories, downloads
+from hexhub.domain.catalog import advisories, downloads, public_packages
 from hexhub.domain.core import audit, audit_params, events
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR
@@ -389,6 +389,7 @@ class History:
         await self._write(range(members), enroll)
 
     async def add_packages(self, size: Size) -> None:
+        await self._store.transact(public_packages.put, OPERATOR, "allow", self._start)
         await self.add_releases(s.PUBLIC, PUBLIC_PACKAGE, 1)
         await self.add_releases(LARGE_ORG, OLD_PACKAGE, size.releases, with_docs=True)
         await self.add_releases(LARGE_ORG, POPULAR_PACKAGE, size.downloaded_releases, until=0.4)
