@@ -12,3 +12,4 @@ def store_explicit_choices(tx: Transaction) -> None:
     """Store the facts that earlier releases derived from other rows."""
     public_packages.convert_zero_quota(tx)
     publisher_migration.store_authority(tx)
+    publisher_migration.pin_unused(tx)

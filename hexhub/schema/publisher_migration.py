@@ -1,4 +1,4 @@
-"""Derives the owner and the grantors of a trusted publisher that an earlier release stored."""
+"""Derives the owner, grantors and pinned IDs of a publisher that an earlier release stored."""
 
 from __future__ import annotations
 
@@ -20,6 +20,22 @@ def store_authority(tx: Transaction) -> None:
     """Store every publisher's owner and grantors."""
     for row in list(tx.scan(Publisher)):
         tx.put(derive_authority(tx, row))
+
+
+def pin_unused(tx: Transaction) -> None:
+    """Give unused publishers their source's IDs, because a deleted repository runs no more jobs.
+
+    The IDs differ if a repository was recreated. The package's own then apply, or else the newest.
+    """
+    rows = sorted(tx.scan(Publisher), key=lambda row: row.created_at)
+    used = [row for row in rows if row.pinned]
+    by_package = {(e.issuer, e.about, e.repository, e.package): e.pinned for e in used}
+    by_source = {(e.issuer, e.about): e.pinned for e in used}
+    for row in rows:
+        source = row.issuer, row.about
+        pins = by_package.get((*source, row.repository, row.package)) or by_source.get(source)
+        if pins and not row.pinned:
+            tx.put(replace(row, pinned=pins))
 
 
 def derive_authority(view: View, row: Publisher) -> Publisher:

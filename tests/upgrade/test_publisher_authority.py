@@ -143,3 +143,47 @@ def test_a_stopped_upgrade(tmp_path, release):
             check_migrated(node, Jobs(issuer))
     finally:
         members.stop()
+
+
+def test_the_upgrade_pins_the_unused_publishers_of_a_source(tmp_path):
+    members = start(tmp_path, 1, root=releases.check_out(releases.V0_11_0))
+    try:
+        members.wait_until_healthy()
+        (node,) = members
+        with issuing_beside() as issuer:
+
+            def add(name, environment, source="ci/mono"):
+                entry = {"claims": {"repository": source}, "environment": environment}
+                node.operator("POST", f"/publishers/acme/{name}", issuer="ci", **entry)
+
+            def is_admitted(environment, repository_id, source="ci/mono"):
+                audience = send(node, None, "GET", "/api/oidc/audience")["audience"]
+                claims = {"environment": environment, "repository_id": repository_id}
+                jwt = issuer.sign(audience, repository=source, event_name="push", **claims)
+                response = node.request(
+                    "POST",
+                    "/api/trusted-publishing/token",
+                    body=json.dumps({"jwt": jwt}).encode(),
+                    headers={"content-type": "application/json"},
+                )
+                return {200: True, 403: False}[response.status]
+
+            node.create_user("mara")
+            node.create_organization("acme", admin="mara")
+            node.command("issuer", "add", "ci", issuer.url, "--kind", "github")
+            for name in ("first", "recreated", "unused"):
+                add(name, name)
+            add("first", "staging")
+            add("unrelated", "unrelated", "ci/other")
+            assert is_admitted("first", "1")
+            assert is_admitted("recreated", "2")
+            upgrade(node, members)
+            wait_for_migration(members)
+
+            for environment, wrong in {"unused": "3", "staging": "2", "first": "2"}.items():
+                assert not is_admitted(environment, wrong)
+            for environment, right in {"unused": "2", "staging": "1", "recreated": "2"}.items():
+                assert is_admitted(environment, right)
+            assert is_admitted("unrelated", "4", "ci/other")
+    finally:
+        members.stop()
