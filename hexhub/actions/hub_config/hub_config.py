@@ -77,7 +77,11 @@ async def apply(
     # The file's own changes are not manual ones.
     entries = [each for each in collected.entries if each.kind is not NoticeKind.MANAGED_ITEM]
     if plan or prune or changes:  # a cron job with a partial file must stay quiet
-        unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted)
+        # The files no longer name a package whose last entry is pruned.
+        pruned = {
+            e.name[:2] for e in changes if (e.sign, e.kind) == ("-", publisher_items.PUBLISHER)
+        }
+        unmanaged = partial(unmanaged_items.find_notices, files=files, wanted=wanted, pruned=pruned)
         entries.append(Lookup(NoticeKind.UNMANAGED_ITEM, unmanaged))
     if wanted[publisher_items.PUBLISHER]:
         entries += await table_scans.read_in_thread(

@@ -22,12 +22,12 @@ MEMBERS_SHOWN = 100
 
 
 def find_notices(
-    view: View, files: Iterable[HubFile], wanted: dict[str, Parts]
+    view: View, files: Iterable[HubFile], wanted: dict[str, Parts], pruned: set[tuple[str, ...]]
 ) -> Iterator[ChangeNotice]:
-    """List them for the organizations and packages that the files name. Use a thread."""
+    """List them for the files' organizations and packages, and the `pruned` ones. Use a thread."""
     yield from _members(view, wanted)
     names = (name for each in files for name in (*(each.publishers or ()), *(each.packages or ())))
-    yield from _publishers(view, wanted, {(PUBLIC, name) for name in names})
+    yield from _publishers(view, wanted, pruned | {(PUBLIC, name) for name in names})
 
 
 def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
@@ -54,14 +54,14 @@ def _members(view: View, wanted: dict[str, Parts]) -> Iterator[ChangeNotice]:
 
 
 def _publishers(
-    view: View, wanted: dict[str, Parts], public: set[tuple[str, ...]]
+    view: View, wanted: dict[str, Parts], packages: set[tuple[str, ...]]
 ) -> Iterator[ChangeNotice]:
     governed = (
         prefix
         for (name,) in wanted["organization"]
         for prefix in governance.key_prefixes(view, name)
     )
-    for prefix in sorted({*governed, *public}):
+    for prefix in sorted({*governed, *packages}):
         for row in view.scan(Publisher, *prefix):
             name = config_values.name_of(row)
             if name not in wanted["publisher"] and not get_managed(view, "publisher", name):

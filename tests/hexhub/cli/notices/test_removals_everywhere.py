@@ -201,6 +201,13 @@ async def test_an_apply_lists_unmanaged_access_without_changing_it(via):
     assert await via.apply(WITHOUT_VERA) == []
 
 
+async def test_pruning_a_packages_last_entry_lists_its_unmanaged_publisher(via):
+    await via.apply("organizations: {acme: {publishers: {core: [{claims: {repository: a/b}}]}}}")
+    for options in ("--prune --plan", "--prune"):
+        (publisher,) = await via.apply("rules: [cooldown 7d]", options)
+        assert publisher.endswith(via.unpublish)
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "warns"),
