@@ -128,6 +128,14 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
     event = claim_text(claims, "event_name") or claim_text(claims, "pipeline_source") or ""
     if event.startswith(("pull_request", "merge_request", "external_pull_request")):
         return f"the job was triggered by a {event}, which anyone can open"
+    # Before the other terms, which the name's next owner must not learn.
+    for name, value in (expected.pinned or {}).items():
+        if claim_text(claims, name) != value:
+            return (
+                f"{name} has changed since the first publish: the repository name was reassigned. "
+                "To accept it, an owner removes all of the package's publishers for this "
+                "repository, and then adds them again"
+            )
     wanted = dict(expected.claims)
     if event == "workflow_run" and wanted.get("event_name") != event:
         return (
@@ -147,13 +155,6 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
         return (
             f"the environment must be {expected.environment}, but is {of.environment or 'missing'}"
         )
-    for name, value in (expected.pinned or {}).items():
-        if claim_text(claims, name) != value:
-            return (
-                f"{name} has changed since the first publish: the repository name was reassigned. "
-                "To accept it, an owner removes all of the package's publishers for this "
-                "repository, and then adds them again"
-            )
     return None
 
 

@@ -427,6 +427,15 @@ async def test_an_unused_publisher_shares_the_ids_that_another_one_pinned(scene,
     assert (await staging()).status == 200
 
 
+async def test_a_recreated_repository_gets_the_remedy_instead_of_a_publishers_terms(scene):
+    await scene.run(f"{ADD} --environment staging")
+    job = partial(scene.ci.exchange, repository="olaf/side")
+    assert (await job(environment="staging")).status == 200
+    message = (await job(environment="other", repository_id="75")).value["message"]
+    assert "name was reassigned" in message
+    assert "staging" not in message
+
+
 async def test_a_job_pins_the_unused_publisher_of_another_package(scene):
     await scene.run(ADD)
     await scene.run(f"{ADD.replace('add side', 'add acme/core')} --environment staging")
