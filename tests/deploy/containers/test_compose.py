@@ -13,7 +13,7 @@ from tests.deploy import manual
 from tests.deploy.containers import machine
 from tests.deploy.containers.client import ALLOW_PUBLIC, CREATE_KEY, Client
 from tests.support.node import ROOT
-from tests.upgrade.releases import PREVIOUS_VERSION
+from tests.upgrade.releases import PREVIOUS, PREVIOUS_VERSION, check_out
 
 pytestmark = pytest.mark.long
 
@@ -63,7 +63,8 @@ def connect(shell, service):
 
 def start_cluster(shell, version=__version__):
     """Create the two files as the Compose file's first lines describe, and start the cluster."""
-    header = (ROOT / "docker-compose.yml").read_text()
+    checkout = ROOT if version == __version__ else check_out(PREVIOUS)
+    header = (checkout / "docker-compose.yml").read_text()
     shell(re.search(r"\((mkdir .*)\)", header)[1])
     shell(f"docker run --rm hexhub:{version} {re.search('hexhub gen-config .*', header)[0]}")
     shell.environment["HEXHUB_VERSION"] = version

@@ -1,5 +1,6 @@
 """Eight weekly transfers to a cluster and to a bucket, with a large tarball, a vendor and losses."""
 
+import os
 import shlex
 import shutil
 import tarfile
@@ -21,6 +22,8 @@ from tests.support.shared_clock import SharedClock
 pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix, pytest.mark.rebar3]
 
 REQUIREMENTS = dict.fromkeys(("lib9", "libassets", "libpro"), "~> 1.0")
+# The oldest clients refuse a tarball above 8 MiB.
+ASSETS_SIZE = LARGEST_DATA - (0 if os.environ.get("TEST_CLIENTS") == "current" else 8 << 20)
 
 
 class Gap:
@@ -115,7 +118,7 @@ def test_clients_build_after_eight_weeks_with_a_lost_transfer_and_withheld_batch
     tmp_path, storage
 ):
     def publish_assets():
-        gap.versions["libassets"] = gap.upstream.publish("libassets", size=LARGEST_DATA)
+        gap.versions["libassets"] = gap.upstream.publish("libassets", size=ASSETS_SIZE)
 
     def build():
         for project in projects:
