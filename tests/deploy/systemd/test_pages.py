@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from hexhub import __version__
 from tests.deploy.manual import blocks
 from tests.deploy.systemd.client import Client
 from tests.deploy.systemd.installation import PRODUCTION, image as image, machines as machines
@@ -30,14 +31,15 @@ PROGRAM = installation()[0].partition("/opt/hexhub/bin/hexhub")[0]
 
 @pytest.fixture(scope="module")
 def ring_page(shared, tmp_path_factory):
-    """Put 0.6.0 into the directory `ring`, and return its section on the expansion."""
-    source, folder = tmp_path_factory.mktemp("ring") / "source", shared / "ring"
-    shutil.copytree(releases.check_out(releases.V0_6_0), source)
-    pip = [sys.executable, "-m", "pip", "-q", "wheel", "--no-deps", "--no-build-isolation"]
-    subprocess.run([*pip, "-w", folder, source], check=True)
-    shutil.copy(source / "constraints.txt", folder)
-    collect_packages(folder)
-    page = (source / "docs/operations/cluster.md").read_text()
+    """Put 0.6.0 into `ring` and the last release into `previous`. Return 0.6.0's expansion."""
+    for name, release in (("ring", releases.V0_6_0), ("previous", releases.PREVIOUS)):
+        source, folder = tmp_path_factory.mktemp(name) / "source", shared / name
+        shutil.copytree(releases.check_out(release), source)
+        pip = [sys.executable, "-m", "pip", "-q", "wheel", "--no-deps", "--no-build-isolation"]
+        subprocess.run([*pip, "-w", folder, source], check=True)
+        shutil.copy(source / "constraints.txt", folder)
+        collect_packages(folder)
+    page = (releases.check_out(releases.V0_6_0) / "docs/operations/cluster.md").read_text()
     return page.partition("## Expand the production setup")[2].partition("\n## ")[0]
 
 
@@ -69,11 +71,13 @@ def test_a_ring_is_upgraded_and_then_converted_to_host_names(ring_page, machines
     back_up, upgrade, wait, status, _ = blocks(
         "operations/upgrade.md", "Upgrade a cluster without downtime"
     )
-    with client.load("upgrade"):
-        first.run(back_up)
-        for machine in reversed(machines):
-            machine.run(upgrade + wait)
-    until(lambda: "no migration is pending" in first.run(status).stdout, "the migration")
+    first.run(back_up)
+    # A node shares a cluster only with the previous release.
+    for folder, version in (("previous", releases.PREVIOUS_VERSION), (".", __version__)):
+        with client.load(f"upgrade to {version}"):
+            for machine in reversed(machines):
+                machine.run(f"cd {folder}\n{upgrade.replace(__version__, version)}{wait}")
+        until(lambda: "no migration is pending" in first.run(status).stdout, "the migration")
     erase(third)  # the unchanged ring still leads an empty node to the hub
     first.run("hexhub cluster remove hub3")
     third.run("systemctl start hexhub; hexhub health ready --wait 120")
