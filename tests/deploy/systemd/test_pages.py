@@ -71,7 +71,8 @@ def test_a_ring_is_upgraded_and_then_converted_to_host_names(ring_page, machines
     back_up, upgrade, wait, status, _ = blocks(
         "operations/upgrade.md", "Upgrade a cluster without downtime"
     )
-    first.run(back_up)
+    with client.load("backup"):
+        first.run(back_up)
     # A node shares a cluster only with the previous release.
     for folder, version in (("previous", releases.PREVIOUS_VERSION), (".", __version__)):
         with client.load(f"upgrade to {version}"):
