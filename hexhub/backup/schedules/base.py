@@ -325,6 +325,8 @@ class Schedule(ABC):
         self.last_failure = source.clock.monotonic(), type(error), message
         if self.health is not None:
             self.health.suspect(BACKUP)
+        if isinstance(error, NotOwner) and describe_problem(self.ownership(source).status):
+            return  # the ownership state reports it, and a record would outlast the takeover
         await _record(source, Outcome(at=source.now(), error=message))
 
     def _describe_failure(self, error: Exception) -> str:

@@ -261,6 +261,17 @@ async def test_one_takeover_resumes_collection_and_backups_after_a_restore(site)
         await site.assert_blocked(original)
 
 
+async def test_doctor_passes_between_a_takeover_and_the_next_backup(site):
+    await create_hub(site)
+    await site.restore("new")
+    async with site.start("new") as node:
+        await run_task(node.hub, "backup")
+        assert (await site.try_backup(node)).code == 5
+        assert "If no other hub uses it, run `hexhub takeover`" in await doctor(node)
+        assert (await node("takeover", "--yes")).code == 0
+        assert (await node("doctor")).code == 0
+
+
 @pytest.mark.parametrize("tables_only", [False, True])
 async def test_replace_retains_the_objects_in_the_data_directory_until_a_takeover(
     site, tables_only
