@@ -142,3 +142,10 @@ def test_the_overview_is_not_green_without_its_node(chromium, nodes):
         node.start()
         expect(page.locator("#outdated")).to_be_hidden()
         nodes.wait_until_healthy()
+
+
+def test_the_overview_leads_to_the_sign_in_after_its_session_has_ended(chromium, nodes):
+    with administrator(chromium, nodes, nodes.leader.url, "ole") as page:
+        page.goto("/admin")
+        nodes.leader.command("user", "suspend", "ole")
+        expect(page.locator("[name=password]")).to_be_visible()

@@ -259,6 +259,8 @@ if (recent) {
   document.addEventListener("visibilitychange", look);
 }
 
+const requestPage = (url) => fetch(url, { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(8000) });
+
 // Live updates: data-live is the event stream URL. Inside it, data-number takes text or [text, class],
 // and data-share a progress fraction. The page reloads when a job ends.
 for (const live of document.querySelectorAll("[data-live]")) {
@@ -275,6 +277,8 @@ for (const live of document.querySelectorAll("[data-live]")) {
       element.textContent = "Unknown";
     }
     connect(); // an EventSource does not retry after a load balancer's error page
+    // The stream also fails once the session has ended, but an EventSource reports no cause.
+    requestPage(location.href).then((response) => response.redirected && location.reload(), () => {});
   };
   const connect = () => {
     stream?.close();
@@ -309,8 +313,7 @@ for (const live of document.querySelectorAll("[data-live]")) {
 // Unlike an event stream, this continues after an error, and on any node behind a load balancer.
 for (const view of document.querySelectorAll("[data-refresh]")) {
   const update = async () => {
-    const options = { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(8000) };
-    const response = await fetch(view.dataset.refresh, options);
+    const response = await requestPage(view.dataset.refresh);
     if (response.redirected) return location.reload(); // the session has ended
     const page = document.createElement("template");
     page.innerHTML = await response.text();
