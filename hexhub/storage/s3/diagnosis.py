@@ -83,6 +83,9 @@ _BY_CODE = {
     "InvalidAccessKeyId": Diagnosis(
         "the access key is not known to the server", "correct {key_id}, or {host}"
     ),
+    "KMS.DisabledException": Diagnosis(
+        "the KMS key that encrypts the objects is disabled", "enable that key"
+    ),
     "SignatureDoesNotMatch": Diagnosis("the secret key is wrong", "correct {secret_key}"),
     **dict.fromkeys(
         ("InvalidToken", "InvalidTokenId"),

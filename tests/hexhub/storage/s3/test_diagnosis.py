@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import botocore.auth
 import pytest
+from botocore.exceptions import ClientError
 
 from hexhub.backup.incremental.bucket_backend import BackupBucket
 from hexhub.config import describe, load
@@ -245,6 +246,12 @@ async def test_a_backup_names_the_setting_that_is_in_effect(servers, tmp_path, c
             await bucket.list_markers()
     finally:
         await bucket.close()
+
+
+def test_a_disabled_key_is_diagnosed_also_with_the_buckets_default_encryption(servers, tmp_path):
+    bucket = bucket_of(load(servers["http"].settings, checkout=tmp_path))
+    error = ClientError({"Error": {"Code": "KMS.DisabledException"}}, "GetObject")
+    assert diagnosis.diagnose(error, bucket, diagnosis.STORAGE_SETTINGS).fix == "enable that key"
 
 
 async def test_a_past_cause_does_not_explain_a_later_failure(connect, monkeypatch):
