@@ -111,7 +111,7 @@ def _report_upstream(state: dict[str, Any]) -> Iterator[Finding]:
             "upstream", "ok", "offline" if state.get("offline") else "mirroring is enabled"
         )
     if count := state.get("name_clashes"):
-        problem = f"hosted packages whose names exist upstream: {count}"
+        problem = f"hosted packages whose names exist upstream or are not checked yet: {count}"
         yield Finding("upstream", "note", problem, "hexhub package clashes", cause="names")
 
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 
+from hexhub.monitoring.findings.node import check_health
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mirrors import Pair
+from tests.hexhub.packages import package
 
 
 async def test_health_reports_an_upstream_outage_without_failing(pair: Pair) -> None:
@@ -23,6 +25,15 @@ async def test_health_reports_an_upstream_outage_without_failing(pair: Pair) -> 
     assert (response.status, response.value["status"]) == (200, "ok")
     assert response.value["parts"]["upstream"]["circuit"] == "open"
     assert (await pair.get("/health/ready")).status == 200
+
+
+async def test_an_unchecked_name_is_not_reported_as_an_upstream_name(pair: Pair) -> None:
+    pair.between.fault = "503"
+    await pair.hub.organization("acme", pair.mara)
+    assert (await pair.mara.publish(package("core"), repository="acme")).status == 201
+    findings = check_health({"status": 200, "body": (await pair.get("/health")).value})
+    (message,) = [each.message for each in findings if each.cause == "names"]
+    assert message.endswith("exist upstream or are not checked yet: 1")
 
 
 async def test_metrics_count_responses_requests_and_refusals(pair: Pair) -> None:
