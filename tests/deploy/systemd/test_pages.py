@@ -123,6 +123,8 @@ def test_a_new_hub_is_expanded_rebooted_repaired_and_restored(machines, tmp_path
         first.run("hexhub health ready --wait 60")  # it may have been the leader
         first.run(inline_command("Replace a dead node", "cluster remove"))
         second.run(PROGRAM + JOIN.replace("10.0.0.1", third.address))
+        first.run(inline_command("Replace a dead node", "cluster status"))
+        first.run(inline_command("Replace a dead node", "backup run"))
     assert_one_hub(machines, client)
 
     for is_incremental in (False, True):
