@@ -133,8 +133,8 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
         if claim_text(claims, name) != value:
             return (
                 f"{name} has changed since the first publish: the repository name was reassigned. "
-                "To accept it, an owner removes all of the package's publishers for this "
-                "repository, and then adds them again"
+                "To accept the new repository, remove the publishers for that name in every "
+                "package and project, and then add them again"
             )
     wanted = dict(expected.claims)
     if event == "workflow_run" and wanted.get("event_name") != event:

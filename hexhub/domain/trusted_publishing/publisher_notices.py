@@ -36,7 +36,7 @@ def report_addition(tx: Transaction, row: Publisher) -> None:
 def report_repetition(tx: Transaction, row: Publisher) -> None:
     """Note that an addition changed nothing, because it does not reset the pinned IDs."""
     text = f"This publisher already exists as {row.id}, and is unchanged."
-    advice = "To accept a recreated repository, first remove the package's publishers for it."
+    advice = "To accept a recreated repository, first remove all of its publishers."
     step = advice if row.pinned else ""
     change_notices.add(tx, ChangeNotice(NoticeKind.EXISTING_PUBLISHER, text, step, level="note"))
 

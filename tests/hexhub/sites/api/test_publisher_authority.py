@@ -400,7 +400,7 @@ async def test_another_publisher_for_a_source_inherits_its_pinned_ids(scene, mor
     assert await scene.job() == WORKS
     await scene.run(f"{ADD} {more}")
     recreated = partial(scene.ci.exchange, repository="olaf/side", repository_id="75")
-    assert "removes all of the package's publishers" in (await recreated()).value["message"]
+    assert "name was reassigned" in (await recreated()).value["message"]
     for row in json.loads((await scene.run("publisher list side --json")).out):
         await scene.run(f"publisher remove side {row['id']}")
     await scene.run(ADD)
@@ -434,6 +434,21 @@ async def test_a_recreated_repository_gets_the_remedy_instead_of_a_publishers_te
     message = (await job(environment="other", repository_id="75")).value["message"]
     assert "name was reassigned" in message
     assert "staging" not in message
+
+
+async def test_the_remedy_for_a_recreated_repository_covers_all_of_its_packages(scene):
+    additions = {name: ADD.replace("add side", f"add {name}") for name in ("side", "acme/core")}
+    for line in additions.values():
+        await scene.run(line)
+    assert await scene.job() == WORKS
+    recreated = {"repository": "olaf/side", "repository_id": "75"}
+    assert "in every package and project" in (await scene.ci.exchange(**recreated)).value["message"]
+    for name, line in additions.items():
+        await scene.run(f"publisher remove {name} {(await scene.row(name))['id']}")
+        await scene.run(line)
+    key = await scene.ci.key(**recreated)
+    assert (await key.publish(package("side", "2.0.0"))).status == 201
+    assert (await key.publish(package("core", "2.0.0"), repository="acme")).status == 201
 
 
 async def test_a_job_pins_the_unused_publisher_of_another_package(scene):
