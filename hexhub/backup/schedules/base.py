@@ -22,7 +22,7 @@ from hexhub.backup import Header, Progress, ignore_progress
 from hexhub.backup.archive.read import Summary
 from hexhub.backup.archive.write import Source
 from hexhub.backup.catalog import MANIFESTS, Entry
-from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
+from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem, is_suspended
 from hexhub.backup.schedules import assignment
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
@@ -172,6 +172,7 @@ class Schedule(ABC):
         found = await self._stored_clusters()
         async with self._open_briefly() as destination:
             await self.ownership(source).claim(destination, found, force=force)
+        await _clear_refusal(source)
         self._resumed.set()
 
     def ownership_task(self, source: Callable[[], Source]) -> Task:
@@ -204,6 +205,7 @@ class Schedule(ABC):
                     is_joined = status.state == "empty" and len(node.members()) > 1
                     if status.state == "owned" or is_joined:
                         await self._register_member(destination, node)
+                        await _clear_refusal(source())  # another member may have taken over
 
         return ownership.rule.fence.task("backup_ownership", step, self.token_pause_s)
 
@@ -325,9 +327,8 @@ class Schedule(ABC):
         self.last_failure = source.clock.monotonic(), type(error), message
         if self.health is not None:
             self.health.suspect(BACKUP)
-        if isinstance(error, NotOwner) and describe_problem(self.ownership(source).status):
-            return  # the ownership state reports it, and a record would outlast the takeover
-        await _record(source, Outcome(at=source.now(), error=message))
+        is_refusal = isinstance(error, NotOwner) and is_suspended(self.ownership(source).status)
+        await _record(source, Outcome(at=source.now(), error=message, is_refusal=is_refusal))
 
     def _describe_failure(self, error: Exception) -> str:
         if isinstance(error, OSError) and error.strerror:
@@ -346,3 +347,13 @@ async def _record(source: Source, outcome: Outcome) -> None:
     """Replicate the result of a backup. A backup is valid even if this fails."""
     with suppress(ClusterError):
         await source.node.store.transact(backups.record_outcome, source.node.settings.name, outcome)
+
+
+async def _clear_refusal(source: Source) -> None:
+    """Stop advising a takeover now, because the next backup can take hours."""
+    store, name = source.node.store, source.node.settings.name
+    with store.view() as view:
+        is_recorded = backups.has_refusal(view, name)
+    if is_recorded:
+        with suppress(ClusterError):
+            await store.transact(backups.clear_refusal, name)

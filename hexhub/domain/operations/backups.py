@@ -43,6 +43,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The number of unreadable cached files."""
     last_success: Outcome | None = None
     """After a failure, the same node's latest complete backup."""
+    is_refusal: bool = False
+    """Whether the failure lasts only until the hub owns the destination."""
 
     @property
     def success(self) -> Outcome | None:
@@ -64,6 +66,21 @@ def record_outcome(tx: Transaction, node: str, outcome: Outcome) -> None:
     known[node] = outcome
     newest = sorted(known.items(), key=lambda each: each[1].at)[-NODES_MAX:]
     tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(dict(newest))))
+
+
+def has_refusal(view: View, node: str) -> bool:
+    """Whether a node's latest result is a refusal to use the destination."""
+    outcome = outcomes(view).get(node)
+    return outcome is not None and outcome.is_refusal
+
+
+def clear_refusal(tx: Transaction, node: str) -> None:
+    """Replace a node's refusal with its latest complete backup, if it has one."""
+    if has_refusal(tx, node):
+        known = outcomes(tx)
+        if success := known.pop(node).success:
+            known[node] = success
+        tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(known)))
 
 
 def latest_success(view: View) -> tuple[str, Outcome] | None:

@@ -272,6 +272,23 @@ async def test_doctor_passes_between_a_takeover_and_the_next_backup(site):
         assert (await node("doctor")).code == 0
 
 
+async def test_a_refusal_is_replicated_until_any_member_takes_over(site):
+    async def latest_error():
+        await run_task(node.hub, "backup_ownership")
+        result = printed_json(await node("backup", "list", "--json"))["latest_result"]
+        return result and result.get("error")
+
+    await create_hub(site)
+    await site.restore("new")
+    async with site.start("new") as node:
+        await run_task(node.hub, "backup")
+        # A member with another directory has only this record to fail its `doctor`.
+        assert "hexhub takeover" in await latest_error()
+        with patch("hexhub.backup.schedules.base._clear_refusal"):  # as on another member
+            assert (await node("takeover", "--yes")).code == 0
+        assert await latest_error() is None
+
+
 @pytest.mark.parametrize("tables_only", [False, True])
 async def test_replace_retains_the_objects_in_the_data_directory_until_a_takeover(
     site, tables_only
