@@ -135,6 +135,7 @@ NOT_CHANGES = {
     "backups.acquire_lease": "coordination between members",
     "backups.renew_lease": "coordination between members",
     "backups.record_outcome": "the outcome of a job",
+    "backups.clear_refusal": "the outcome of a job",
     "backups.record_verification": "the outcome of a job",
     "backups.record_settings": "coordination between members",
     "advisories.assign_to_upstream": "a part of a change",
