@@ -398,12 +398,18 @@ async def test_it_keeps_the_newest_installer_for_each_elixir_and_otp(world):
     node = await world.start("hub", upstream_builds_url=world.upstream.url)
     assert (await node.hub.nobody.get("/installs/1.12.0/hex-2.1.0-otp-24.ez")).status == 200
     await settle(node)
-    publish(("2.2.0", "1.12.0", "24"), ("2.2.0", "1.15.0", "26"), ("2.3.0", "1.18.0", "27"))
+    # Fill before the list changes: the refresh of a list runs in parallel with the downloads.
     await configure(node, complete=True)
+    await follow(world, node)
+    first = {path for path in filled(node) if path.startswith("installs/")}
+    assert first == {  # nobody has used these versions of Elixir
+        "installs/1.10.0/hex-1.0.0-otp-22.ez",
+        "installs/1.15.0/hex-2.1.0-otp-26.ez",
+    }
+    publish(("2.2.0", "1.12.0", "24"), ("2.2.0", "1.15.0", "26"), ("2.3.0", "1.18.0", "27"))
     await follow(world, node, hours=1)
     await follow(world, node)
-    assert {path for path in filled(node) if path.startswith("installs/")} == {
-        "installs/1.10.0/hex-1.0.0-otp-22.ez",  # nobody has used this Elixir
+    assert {path for path in filled(node) if path.startswith("installs/")} == first | {
         "installs/1.12.0/hex-2.2.0-otp-24.ez",
         "installs/1.15.0/hex-2.2.0-otp-26.ez",
         "installs/1.18.0/hex-2.3.0-otp-27.ez",
